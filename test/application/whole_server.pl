@@ -27,7 +27,7 @@ my $defaults = "wal_level = replica\nmax_wal_senders = 10\nmax_connections = 100
 my @nodes = map { Manual::machine($cluster, $_, $defaults, '') } 'n1', 'n2', 'n3';
 Shell::as_account_of($nodes[0], sub { Manual::set_up($nodes[0]) });
 Manual::install($_) foreach @nodes[ 1, 2 ];
-my %command_on = Shell::by_machine(Manual->new('README.md', '045_readme')->block(qr/quorumctl init/));
+my %command_on = Shell::by_machine(Manual->new('README.md', 'readme')->block(qr/quorumctl init/));
 Shell::run($_, $command_on{ $_->{peer_address} }) foreach @nodes;
 my $leader = $cluster->wait_for_leader;
 $leader->sql('CREATE ROLE postgres LOGIN SUPERUSER') if $leader->sql(q{SELECT to_regrole('postgres') IS NULL}) eq 't';

@@ -37,7 +37,7 @@ foreach my $client (@clients)
 		"$name: and both changes are there, once");
 }
 
-my $loop = Manual->new('docs/APPLICATIONS.md', '049_clients_retry')->block(qr/^def run/);
+my $loop = Manual->new('docs/APPLICATIONS.md', 'driver_retry')->block(qr/^def run/);
 my $output = '';
 IPC::Run::run([ '/usr/bin/python3', "$FindBin::Bin/retry_loop.py", $loop, map { $_->connstr('postgres') } $node, $leader ],
 	'<', '/dev/null', '>&', \$output, IPC::Run::timeout(120));

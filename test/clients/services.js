@@ -1,4 +1,4 @@
-// Locks, queues, settings and tokens with node-postgres and its pool, for 053_services_behind_a_pooler.pl.
+// Locks, queues, settings and tokens with node-postgres and its pool, for services_through_pgbouncer.pl.
 //
 // usage: node services.js PORT
 'use strict';

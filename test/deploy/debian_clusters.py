@@ -121,7 +121,7 @@ def prepare_host():
 def set_up():
     first = machines[0]
     first.shell(block("docs/TUTORIAL.md", "runbook", "createuser"), input="secret\nsecret\n")
-    for machine, command in zip(machines, block("README.md", "045_readme", "quorumctl init").split("\n\n")):
+    for machine, command in zip(machines, block("README.md", "readme", "quorumctl init").split("\n\n")):
         machine.shell(command)
     first.sql(block("docs/TUTORIAL.md", "runbook", "set_login_rule"))
     leader().sql("SET ROLE app; CREATE TABLE written (n int PRIMARY KEY)")

@@ -251,9 +251,9 @@ def test_switches():
 def set_up_backups(host):
     shutil.copy(shutil.which("pgbackrest"), f"/proc/{host.pid}/root/usr/bin/")
     host.shell("install -d -o postgres /var/lib/pgbackrest /var/log/pgbackrest; cat >/etc/pgbackrest.conf",
-               input=block("docs/BACKUP.md", "110_backup_and_restore", "repo1-path") + "compress-type=lz4\n")
+               input=block("docs/BACKUP.md", "backup_and_restore", "repo1-path") + "compress-type=lz4\n")
     host.shell(f"cat >{CONFIGURATION}/conf.d/archive.conf",
-               input=block("docs/BACKUP.md", "110_backup_and_restore", "archive_command"))
+               input=block("docs/BACKUP.md", "backup_and_restore", "archive_command"))
     host.shell("cat >/etc/default/pg_quorum-heal-15-main", input=block("docs/RUNBOOK.md", "healing", "AFTER="))
 
 

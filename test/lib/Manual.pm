@@ -7,12 +7,12 @@ Manual - the README and the pages under docs/ as a reader follows them
 
   use Manual;
 
-  my $page = Manual->new('docs/BACKUP.md', '110_backup_and_restore');
+  my $page = Manual->new('docs/BACKUP.md', 'backup_and_restore');
   my $settings = $page->block(qr/^archive_mode/m);     # the only one that has this
   ...
   $page->assert_all_used;                                 # one test: no block of this test was left out
 
-A block of code says in the line that opens it which test runs it (C<```sql test=110_backup_and_restore>), or that it is an example. test/run/check-docs
+A block of code says in the line that opens it which test runs it (C<```sql test=backup_and_restore>), or that it is an example. test/run/check-docs
 finds those that say neither.
 
   my $node = Manual::machine($cluster, 'n1');             # a server as a distribution leaves it, on a machine of its own: port 5432, a database "app"

@@ -1,4 +1,4 @@
--- Small changes of a replicated schema, each with what must be the same on every node afterwards; 090_the_schema_is_in_the_log.pl runs them.
+-- Small changes of a replicated schema, each with what must be the same on every node afterwards; replicated_schema.pl runs them.
 --
 -- A case has a schema of its own, c1, c2 …, which is replicated when it begins, and a session of its own on the leader.  "everywhere:" is run on each node first, since
 -- roles are each node's own.  "same:" is a query whose answer must be the same on all nodes, and "is:" says what it must be.

@@ -1,5 +1,5 @@
 /*
- * test_core_patience.c
+ * test_core_timeouts.c
  *	  What is not taken for silence of others, nor for loss: time in which the host was busy, and what still waits there for the network.
  */
 #include "core_cluster.h"

@@ -1,5 +1,5 @@
 /*
- * test_wrong_frames.c
+ * test_malformed_frames.c
  *	  Frames with wrong bytes under a right checksum, given to cores that work: none of them fails an assertion, loses memory or runs without end.
  *
  * What such a frame says may be a lie, so the logs may differ afterwards; links authenticate peers, that is not the core's business.  But a node that stops is

@@ -17,7 +17,7 @@ plan(skip_all => 'needs pgBackRest') if system('command -v pgbackrest >/dev/null
 my $major = QuorumCluster::server_version();
 plan(skip_all => "Debian's pgBackRest is for Debian's version of PostgreSQL") unless -d "/usr/lib/postgresql/$major";
 
-my $page = Manual->new('docs/BACKUP.md', '110_backup_and_restore');
+my $page = Manual->new('docs/BACKUP.md', 'backup_and_restore');
 my $link = 'dbname=app user=quorum_link';
 my $folder = PostgreSQL::Test::Utils::tempdir;
 mkdir("$folder/repository");
@@ -142,7 +142,7 @@ start($n6);
 is($n6->sql('SELECT role, node_name IS NULL FROM quorum.status'), 'stopped|t', 'a restored copy belongs to nobody');
 my $refusal = $n6->query("INSERT INTO account (v) VALUES ('nobody has agreed')");
 is($refusal->{sqlstate}, '25006', 'and takes no writes to replicated tables');
-my $rejoin = Manual->new('docs/RUNBOOK.md', '111_manual')->block(qr/rejoin_cluster/);
+my $rejoin = Manual->new('docs/RUNBOOK.md', 'manual_sql')->block(qr/rejoin_cluster/);
 statements($n6, $rejoin =~ s/'n3', 'host=10\.0\.0\.3/'n6', 'host=10.0.0.6/r =~ s/10\.0\.0\.1/10.0.0.4/r);
 cmp_ok($n6->sql('SELECT rows_kept FROM quorum.snapshot_progress'), '>=', 1000, 'a machine that was restored keeps its rows');
 

@@ -14,7 +14,7 @@ use Test::More;
 
 my ($pgbackrest) = `sh -c 'command -v pgbackrest'` =~ /(.+)/ or plan(skip_all => 'needs pgBackRest');
 
-my $page = Manual->new('docs/BACKUP.md', '110_backup_and_restore');
+my $page = Manual->new('docs/BACKUP.md', 'backup_and_restore');
 my $after_rebuild = Manual->new('docs/BACKUP.md', 'backups_after_loss');
 my ($archive_query) = slurp_file('monitoring/queries.yaml') =~ /^pg_quorum_archive:\n  query: \|\n(.*?)^  metrics:/ms
   or die 'no query for the archive';

@@ -57,7 +57,7 @@ sub leader
 Manual::install($_) foreach $cluster->nodes;
 Shell::as_account_of($n1, sub { $n1->start });
 $n1->sql('CREATE DATABASE app', dbname => 'postgres');
-my %command_on = Shell::by_machine(Manual->new('README.md', '045_readme')->block(qr/quorumctl init/));
+my %command_on = Shell::by_machine(Manual->new('README.md', 'readme')->block(qr/quorumctl init/));
 Shell::run($_, $command_on{ $_->{peer_address} } =~ s/ --all-databases//r) foreach $cluster->nodes;
 $cluster->switch_over($n1);
 $n1->sql('CREATE DATABASE wiki');

@@ -1,5 +1,5 @@
 # The SQL in the manual works as written, page by page, on three machines with the addresses that the
-# README names.  Other tests follow the set-up (045_readme.pl) and the backups (110_backup_and_restore.pl).
+# README names.  Other tests follow the set-up (readme.pl) and the backups (backup_and_restore.pl).
 use strict;
 use warnings;
 use FindBin;
@@ -79,7 +79,7 @@ sub follow_page
 	my ($path) = @_;
 	note("==== $path");
 	my %numbers;
-	foreach my $block (Manual->new($path, '111_manual')->all_blocks)
+	foreach my $block (Manual->new($path, 'manual_sql')->all_blocks)
 	{
 		prepare($block);
 		my $session = node_for($block)->session;

@@ -167,7 +167,7 @@ my @problems = (
 	} ],
 );
 
-# These do not count in a failover; settings_compared.pl, instance_duties.pl, periodic_comparison.pl and local_work.pl test them.
+# These do not count in a failover; settings_compared.pl, instance_background_tasks.pl, periodic_comparison.pl and local_work.pl test them.
 # consensus/stalled_leader.pl tests cannot_commit.  A tablespace has a kind of its own, with the name cannot_write.
 # The tests of marked tables, log retention, heal and restore have the last eight.
 my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows

@@ -14,7 +14,7 @@ use Test::More;
 QuorumCluster->skip_all_without_namespaces;
 
 my ($readme, $tutorial, $moving) =
-  map { Manual->new($_, '045_readme') } 'README.md', 'docs/TUTORIAL.md', 'docs/MOVING.md';
+  map { Manual->new($_, 'readme') } 'README.md', 'docs/TUTORIAL.md', 'docs/MOVING.md';
 
 # PostgreSQL's defaults, which the test framework changes, and patience for a busy machine.
 my $defaults = "wal_level = replica\nmax_wal_senders = 10\nquorum.election_timeout = 10s\n";

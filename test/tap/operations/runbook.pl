@@ -71,7 +71,7 @@ Manual::install($_) foreach $cluster->nodes;
 start($n1);
 
 create_application($n1, $tutorial->block(qr/createuser/));
-my %command_on = Shell::by_machine(Manual->new('README.md', '045_readme')->block(qr/quorumctl init/));
+my %command_on = Shell::by_machine(Manual->new('README.md', 'readme')->block(qr/quorumctl init/));
 Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
 assert_healthy('after the set-up');
 operate($n2, 'quorumctl status --cluster 15/main');

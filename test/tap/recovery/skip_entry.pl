@@ -33,7 +33,7 @@ is($_->query(q{INSERT INTO person VALUES (9, 'sad')})->{sqlstate}, '25006', 'wri
 
 # ---- the_call says what is lost, and loses nothing that it was not told to
 my $index = $second->sql('SELECT applied_index + 1 FROM quorum.status');
-my $example = Manual->new('docs/MONITORING.md', '064_past_an_entry_that_fails')->block(qr/skip_entry/);
+my $example = Manual->new('docs/MONITORING.md', 'skip_entry')->block(qr/skip_entry/);
 my $asked = $second->query($example =~ s/\d+/$index/r);
 is($asked->{sqlstate}, '55000', 'it wants to be told that the loss is accepted');
 like($asked->{stderr}, qr/public\.person: 2 rows inserted, 0 updated, 0 deleted.*accept_data_loss => true/s, 'and says what is lost');

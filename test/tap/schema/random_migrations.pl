@@ -50,17 +50,17 @@ sub run
 sub migrate
 {
 	my ($generator) = @_;
-	return run($generator->standalone_statement) unless RandomLife::lot(8);
+	return run($generator->standalone_statement) unless RandomStatements::random_below(8);
 	my $version = $generator->name . $generator->name;
 	run('BEGIN');
-	foreach (0 .. RandomLife::lot(4))
+	foreach (0 .. RandomStatements::random_below(4))
 	{
-		my $has_savepoint = RandomLife::lot(3) > 0;
+		my $has_savepoint = RandomStatements::random_below(3) > 0;
 		run('SAVEPOINT step') if $has_savepoint;
 		my $has_failed = run($generator->migration_statement) ne '00000';
 		return run('ROLLBACK') if $has_failed && !$has_savepoint;
 		next unless $has_savepoint;
-		my $ending = $has_failed || !RandomLife::lot(5) ? 'ROLLBACK TO step' : RandomLife::pick('RELEASE step', 'SELECT 1');
+		my $ending = $has_failed || !RandomStatements::random_below(5) ? 'ROLLBACK TO step' : RandomStatements::pick('RELEASE step', 'SELECT 1');
 		return run('ROLLBACK') if run($ending) ne '00000';
 	}
 	return run('ROLLBACK') if run("INSERT INTO public.history VALUES ('$version')") ne '00000';
@@ -72,12 +72,12 @@ sub write_rows
 {
 	my ($generator) = @_;
 	usleep(20_000);
-	return run($generator->write_statement) if RandomLife::lot(3);
+	return run($generator->write_statement) if RandomStatements::random_below(3);
 	run('BEGIN ISOLATION LEVEL ' . $generator->fill('%level'));
 	foreach (1 .. 2)
 	{
 		return run('ROLLBACK') if run($generator->write_statement) ne '00000';
-		usleep(RandomLife::lot(40_000));
+		usleep(RandomStatements::random_below(40_000));
 	}
 	return run('COMMIT');
 }
@@ -88,7 +88,7 @@ sub serve
 	my ($role, $work, $must_stop) = @_;
 	until ($must_stop->())
 	{
-		my $node = RandomLife::pick(@nodes);
+		my $node = RandomStatements::pick(@nodes);
 		$node_name = $node->name;
 		my $is_served = eval {
 			$session = WireClient->new($node, user => $role);
@@ -101,7 +101,7 @@ sub serve
 			1;
 		};
 		note_line("interrupted: $@") unless $is_served;
-		die $@ if !$is_served && $@ =~ /^no answer within|RandomMigrations\.pm|RandomLife\.pm/;
+		die $@ if !$is_served && $@ =~ /^no answer within|RandomMigrations\.pm|RandomStatements\.pm/;
 		$session->close if $session;
 		undef $session;
 		usleep(20_000);
@@ -132,7 +132,7 @@ sub committed { my (@lines) = @_; return map { /^\S+ \S+ 00000 I: COMMIT \/\* ve
 
 # ---- rounds
 
-my $never = qr/LOG: .*(?:has stopped applying the log|$RandomLife::gained)|PANIC:|TRAP:|terminated by signal/;
+my $never = qr/LOG: .*(?:has stopped applying the log|$RandomStatements::gained)|PANIC:|TRAP:|terminated by signal/;
 sub accidents { return map { grep { /$never/ } split(/\n/, slurp_file($_->logfile)) } @nodes; }
 
 # Lets the clients work for half of the round, and until some migrations have committed in it.
@@ -174,11 +174,11 @@ sub check_outcomes
 foreach my $round (1 .. $rounds)
 {
 	my $mode = $round % 2 && !$cluster->is_whole_server ? 'any' : 'leader';
-	my $failover = $round <= 2 ? 'crash' : RandomLife::pick(sort keys %failovers);
+	my $failover = $round <= 2 ? 'crash' : RandomStatements::pick(sort keys %failovers);
 	my $name = "round $round, writes = $mode, $failover";
 	$cluster->wait_for_leader->sql("SELECT quorum.set_writes('$mode')", timeout => 60);
 	my @clients = (
-		start_client($round, 1, 'anna', \&migrate), start_client($round, 2, RandomLife::pick('anna', 'anna', 'ben'), \&migrate),
+		start_client($round, 1, 'anna', \&migrate), start_client($round, 2, RandomStatements::pick('anna', 'anna', 'ben'), \&migrate),
 		start_client($round, 3, 'anna', \&write_rows), start_client($round, 4, 'anna', \&write_rows));
 
 	let_clients_work($round);

@@ -8,7 +8,7 @@ use lib "$FindBin::Bin/../../lib";
 use POSIX ();
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
-use RandomLife;
+use RandomStatements;
 use Test::More;
 use Time::HiRes qw(time usleep);
 use WireClient;
@@ -20,7 +20,7 @@ diag("SEED=$seed LIFE_SECONDS=$seconds");
 my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.check_interval = 0\n");
 my @nodes = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
-RandomLife::prepare($_) foreach @nodes;
+RandomStatements::prepare($_) foreach @nodes;
 $nodes[0]->sql(q{CREATE SCHEMA secret; CREATE TABLE secret.wages (id int PRIMARY KEY, amount int); INSERT INTO secret.wages VALUES (1, 1000); SELECT quorum.replicate('secret.wages')});
 $cluster->wait_applied;
 
@@ -28,7 +28,7 @@ $cluster->wait_applied;
 sub rights
 {
 	my ($node) = @_;
-	my $names = join(', ', map { "'$_'" } @RandomLife::roles);
+	my $names = join(', ', map { "'$_'" } @RandomStatements::roles);
 	return $node->sql(<<"SQL");
 SELECT rolname, rolsuper, rolcreaterole, rolcreatedb, rolreplication, rolbypassrls, (SELECT count(*) FROM pg_auth_members WHERE member = r.oid),
 	has_schema_privilege(oid, 'secret', 'USAGE, CREATE'), has_table_privilege(oid, 'secret.wages', 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER'),
@@ -40,7 +40,7 @@ SQL
 # ---- clients, each a process with a diary
 
 my $until = time() + $seconds;
-sub diary { my ($client) = @_; return "$PostgreSQL::Test::Utils::log_path/067_client_$client.log"; }
+sub diary { my ($client) = @_; return "$PostgreSQL::Test::Utils::log_path/random_statements_client_$client.log"; }
 
 sub note_answer
 {
@@ -87,7 +87,7 @@ sub deploy
 	foreach my $node (@nodes)
 	{
 		my $session = WireClient->new($node, user => $role);
-		RandomLife::deploy($role, $session);
+		RandomStatements::deploy($role, $session);
 		$session->close;
 	}
 	return;
@@ -99,15 +99,15 @@ sub live
 	my ($diary, $role, $next_statement) = @_;
 	while (time() < $until)
 	{
-		deploy($role) if $role && !RandomLife::lot(20);
-		my $place = RandomLife::lot(3);
+		deploy($role) if $role && !RandomStatements::random_below(20);
+		my $place = RandomStatements::random_below(3);
 		my $node = $nodes[$place];
 		my $session = WireClient->new($node, $role ? (user => $role) : ());
-		my $life = RandomLife->new($role, $session, $place + 1);
+		my $generator = RandomStatements->new($role, $session, $place + 1);
 		$session->query(q{SET statement_timeout = '3s'});
-		foreach (1 .. 1 + RandomLife::lot(15))
+		foreach (1 .. 1 + RandomStatements::random_below(15))
 		{
-			my $sql = $next_statement->($life);
+			my $sql = $next_statement->($generator);
 			my $answer = run_statement($node, $session, $sql);
 			note_answer($diary, $node, $sql, $answer, $session);
 			$answer = $session->query('ROLLBACK') if $answer !~ /I$/;
@@ -121,10 +121,10 @@ sub live
 # An administrator replicates and compares what the others have made.
 sub administer
 {
-	my ($life) = @_;
+	my ($generator) = @_;
 	usleep(200_000);
-	$life->{role} = RandomLife::pick(@RandomLife::roles);
-	return $life->fill(RandomLife::pick(q{SELECT quorum.replicate('%home_table')}, q{SELECT quorum.replicate('%home_table')}, q{SELECT quorum.unreplicate('%own_table')},
+	$generator->{role} = RandomStatements::pick(@RandomStatements::roles);
+	return $generator->fill(RandomStatements::pick(q{SELECT quorum.replicate('%home_table')}, q{SELECT quorum.replicate('%home_table')}, q{SELECT quorum.unreplicate('%own_table')},
 		q{SELECT count(*) FROM quorum.verify('%own_table')}));
 }
 
@@ -142,12 +142,12 @@ sub start_client
 }
 
 my %rights_before = map { $_->name => rights($_) } @nodes;
-my @clients = map { start_client($_, $RandomLife::roles[ $_ % @RandomLife::roles ], sub { $_[0]->statement }) } 0 .. 3;
+my @clients = map { start_client($_, $RandomStatements::roles[ $_ % @RandomStatements::roles ], sub { $_[0]->statement }) } 0 .. 3;
 push @clients, start_client(4, undef, \&administer);
 
 # ---- meanwhile, and afterwards
 
-my $never = qr/LOG: .*(?:has stopped applying the log|$RandomLife::gained)|PANIC:|TRAP:|terminated by signal/;
+my $never = qr/LOG: .*(?:has stopped applying the log|$RandomStatements::gained)|PANIC:|TRAP:|terminated by signal/;
 sub seen { my ($node) = @_; return grep { /$never/ } split(/\n/, slurp_file($node->logfile)); }
 
 sleep(1) while time() < $until && !map { seen($_) } @nodes;
