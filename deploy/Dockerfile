@@ -22,7 +22,8 @@ RUN make -s install DESTDIR=/installed PG_CONFIG="$(echo /usr/lib/postgresql/*/b
 
 FROM $BASE
 RUN apt-get update && apt-get install -y --no-install-recommends \
-	libnss-wrapper pgbackrest prometheus-postgres-exporter python3-psycopg2 && rm -rf /var/lib/apt/lists/*
+	ca-certificates libnss-wrapper pgbackrest prometheus-postgres-exporter python3-psycopg2 \
+	&& rm -rf /var/lib/apt/lists/*
 COPY --from=build /installed/usr/lib/postgresql /usr/lib/postgresql
 COPY --from=build /installed/usr/share/postgresql /usr/share/postgresql
 COPY monitoring/queries.yaml /usr/share/pg_quorum/

@@ -219,3 +219,11 @@ groups:
         annotations:
           summary: Node {{ $labels.node_name }} does not archive its WAL.
           description: See archive_mode and pg_stat_archiver there. After a rebuild, follow docs/BACKUP.md.
+
+      - alert: QuorumBackupFailing
+        expr: max by (job, instance) (pg_quorum_backup_failing) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The scheduled backups of {{ $labels.instance }} fail.
+          description: See the log of that pod's container "backup", and docs/KUBERNETES.md.

@@ -185,6 +185,15 @@ pg_quorum_archive:
     - enabled: {usage: GAUGE, description: "1 if its archive_mode is on"}
     - delay_seconds: {usage: GAUGE, description: "for how long its WAL has waited to be archived"}
 
+# For the Helm chart's backups, whose container keeps a session with its state as the name.  0 on other servers.
+pg_quorum_backup:
+  query: |
+    SELECT (current_setting('archive_command') LIKE 'pg-quorum-pgbackrest %' AND NOT EXISTS (
+               SELECT FROM pg_stat_activity
+               WHERE usename = 'quorum_monitor' AND application_name = 'pg_quorum backup: ok'))::int AS failing
+  metrics:
+    - failing: {usage: GAUGE, description: "1 if its last scheduled backup has failed, or nothing schedules them"}
+
 # Needs extension 1.2.  The view reads replicated tables, and a scrape must not wait for a quorum or a resync.
 pg_quorum_subscriptions:
   query: |

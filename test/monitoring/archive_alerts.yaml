@@ -110,3 +110,13 @@ tests:
       - expr: *firing
         eval_time: 20m
         exp_samples: [{labels: '{alertname="QuorumLost"}', value: 1}]
+
+  - name: backups that go on failing are a warning; test/deploy/chart_lifecycle.py tests the query
+    interval: 1m
+    input_series:
+      - {series: 'pg_quorum_backup_failing{job="j",instance="n1"}', values: 1+0x5 0+0x3 1+0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+      - expr: *firing
+        eval_time: 26m
+        exp_samples: [{labels: '{alertname="QuorumBackupFailing"}', value: 1}]
