@@ -1,50 +1,95 @@
 """The Helm chart on a real API server, under a client of the writer's Service.  See test/run/check-chart."""
 
-import base64
 import json
-import shutil
 import time
-import urllib.request
 
-from pod_runner import ControlPlane, PodRunner
-from podman_lab import IMAGE, WORK, Network, Writer, check, query, run, wait_until
+import psycopg2
 
-NAMESPACE = "shop"
-PATH = f"/api/v1/namespaces/{NAMESPACE}"
+from chart_lab import (CHART, NAMESPACE, PATH, Release, api, application_with, create_namespace, helm, metrics,
+                       refusal_of_helm, run_stages, secret)
+from podman_lab import WORK, check, query, run, wait_until
 
-# The image has no account with this uid.
-values = {"image": IMAGE, "runAsUser": 1000650000, "fsGroup": 1000660000,
-          "settings": {"shared_buffers": "32MB"},
-          "initScripts": {"10-table.sql": "CREATE TABLE written (n int PRIMARY KEY)"}}
+OWN_SECRETS = {"image": "x", "existingSecret": "own", "tls": {"existingSecret": "own-tls"}}
+BACKUP = {"enabled": True, "existingSecret": "s3", "s3": {"bucket": "b", "endpoint": "s3.example", "region": "r"}}
 
 
-def helm(*command):
-    (WORK / "values.json").write_text(json.dumps(values))
-    return run("helm", *command, "deploy/chart", f"--namespace={NAMESPACE}", f"--values={WORK}/values.json")
+def objects(values, chart=CHART, release="db"):
+    """Of "helm template", as the API server would store them."""
+    text = run("kubectl", "create", f"--namespace={NAMESPACE}", "--dry-run=server", "--validate=strict",
+               "--filename=-", "--output=jsonpath={@}{'\\n'}", stdin=helm("template", release, chart, values=values))
+    found = [json.loads(line) for line in text.splitlines()]
+    by_name = {(each["kind"], each["metadata"]["name"]): each for each in found}
+    assert len(by_name) == len(found), f"an object exists twice: {list(by_name)}"
+    return by_name
 
 
-def secret(name):
-    return {key: base64.b64decode(value).decode()
-            for key, value in api.call(f"{PATH}/secrets/{name}")["data"].items()}
+def rendering():
+    helm("lint", "--strict", CHART, values={"image": "x"})
+    objects({**OWN_SECRETS, "tls": {"enabled": False}, "metrics": {"enabled": False}, "topologyKey": "",
+             "runAsUser": None, "fsGroup": "26", "storage": {"className": "fast"}, "replicas": "5", "database": 2024,
+             "settings": {"work_mem": 4096, "jit": False}, "global": {"any": "thing"}, "enabled": True})
+    check("the API server accepts the manifests with the other values of release 1.3", True)
+    own = "existingSecret=a,tls.existingSecret=b"
+    for values, reason in (("existingSecret=a", "each rendering would have new secrets"),
+                           ("tls.enabled=false", "each rendering would have new secrets"),
+                           (f"{own},replica=5", "replica"),
+                           (f"{own},restore.target=2026-12-24 10:00", "target"),
+                           (f"{own},backup.enabled=true", "set backup.s3.bucket"),
+                           (f"{own},settings.unix_socket_directories=/tmp", "must contain /var/run/postgresql")):
+        check(f"helm template refuses {values}",
+              reason in refusal_of_helm("template", "db", CHART, f"--set=image=x,{values}"))
+    check("with access to the API, a new namespace is no obstacle", refusal_of_helm(
+        "install", "db", CHART, "--set=image=x", "--namespace=new", "--create-namespace", "--dry-run=server"), "")
+
+    # The pod of the application's own test breaks the restricted policy.
+    application = application_with(CHART, "shop")
+    run("rm", "-r", application / "templates" / "tests")
+    found = objects({"pg-quorum": OWN_SECRETS}, application, "shop")
+    check("as a dependency, the pods have an account of their own",
+          [found["StatefulSet", "shop"]["spec"]["template"]["spec"]["serviceAccountName"],
+           found["RoleBinding", "shop"]["subjects"][0]["name"]], ["shop-pg-quorum"] * 2)
 
 
-def is_rolled_out():
-    state = api.call(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/db")
-    status, replicas = state["status"], state["spec"]["replicas"]
-    return (status.get("observedGeneration") == state["metadata"]["generation"]
-            and status.get("updatedReplicas") == status["availableReplicas"] == replicas
-            and len(runner.endpoints.get("db-readers", [])) == replicas
-            and all(pod.is_ready for pod in runner.pods.values()))
-
-
-def settle(when):
-    wait_until(f"the pods {when}", is_rolled_out, seconds=600)
-    writer.check(when, runner.endpoints["db-readers"])
-
-
-def writing_pod():
-    wait_until("one endpoint of the writer", lambda: len(runner.endpoints.get("db-writer", [])) == 1)
-    return next(pod for pod in runner.pods.values() if [pod.address] == runner.endpoints["db-writer"])
+def options():
+    api.call("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+        "metadata": {"name": "podmonitors.monitoring.coreos.com"},
+        "spec": {"group": "monitoring.coreos.com", "scope": "Namespaced",
+                 "names": {"kind": "PodMonitor", "plural": "podmonitors"},
+                 "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {
+                     "type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
+    wait_until("the new kind", lambda: "podmonitors" in run("kubectl", "api-resources"))
+    note, variable = {"note": "a: 'b' {{ c }}\n"}, {"name": "TZ", "value": "UTC"}
+    mount = {"name": "extra", "mountPath": "/extra"}
+    found = objects({
+        **OWN_SECRETS, "fullnameOverride": "other", "annotations": note, "podAnnotations": note,
+        "podLabels": {"team": "shop"}, "serviceAccount": {"annotations": note},
+        "service": {"type": "LoadBalancer", "annotations": note}, "readerService": {"type": "NodePort"},
+        "extraEnv": [variable], "extraVolumeMounts": [mount], "extraVolumes": [{"name": "extra", "emptyDir": {}}],
+        "metrics": {"podMonitor": {"enabled": True, "labels": {"release": "prometheus"}}},
+        "backup": {**BACKUP, "options": {"archive-async": True, "buffer-size": 1048576}},
+        "restore": {"enabled": True, "target": "latest"}})
+    pod, monitor = found["StatefulSet", "other"]["spec"]["template"], found["PodMonitor", "other"]
+    annotated = [pod, found["StatefulSet", "other"], found["Service", "other-writer"], found["ServiceAccount", "other"]]
+    check("annotations stay text", [each["metadata"]["annotations"]["note"] for each in annotated], [note["note"]] * 4)
+    check("the Services have their types",
+          [found["Service", f"other-{name}"]["spec"]["type"] for name in ("writer", "readers", "nodes")],
+          ["LoadBalancer", "NodePort", "ClusterIP"])
+    containers = {each["name"]: each for each in pod["spec"]["initContainers"] + pod["spec"]["containers"]}
+    check("the containers with the data have the extra variables and volumes",
+          [name for name, each in containers.items() if variable in each["env"] and mount in each["volumeMounts"]],
+          ["restore", "postgres", "backup"])
+    variables = {each["name"]: each.get("value") for each in containers["postgres"]["env"]}
+    check("the options of pgBackRest are in its own notation",
+          [variables[f"PGBACKREST_{name}"] for name in ("ARCHIVE_ASYNC", "BUFFER_SIZE", "REPO1_PATH")],
+          ["y", "1048576", "/shop/other"])
+    check("the PodMonitor selects the pods and the exporter's port",
+          [monitor["spec"]["selector"]["matchLabels"].items() < pod["metadata"]["labels"].items(),
+           monitor["spec"]["podMetricsEndpoints"], monitor["metadata"]["labels"]["release"]],
+          [True, [{"port": containers["metrics"]["ports"][0]["name"]}], "prometheus"])
+    check("the restricted policy admits a pod with all containers", api.status_of(
+        f"{PATH}/pods?dryRun=All",
+        {"metadata": {"name": "all"}, "spec": {**pod["spec"], "serviceAccountName": "default", "volumes": [
+            *pod["spec"]["volumes"], {"name": "data", "emptyDir": {}}]}}), 200)
 
 
 def evict(name):
@@ -52,86 +97,81 @@ def evict(name):
                          {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
 
 
-network = Network()
-api = ControlPlane()
-api.call("/api/v1/namespaces", {"metadata": {"name": NAMESPACE, "labels": {
-    "pod-security.kubernetes.io/enforce": "restricted"}}})
-wait_until("the controllers", lambda: api.status_of(f"{PATH}/configmaps/kube-root-ca.crt") == 200)
+def refusal_of_login(login, address):
+    try:
+        query(login, address, "SELECT 1")
+        return ""
+    except psycopg2.OperationalError as error:
+        return str(error)
 
-# ---- the manifests ----
 
-helm("lint", "--strict")
-for options in ([], ["--set=tls.enabled=false,metrics.enabled=false,existingSecret=own,topologyKey=",
-                     "--set=runAsUser=null,fsGroup=null,storage.className=fast,replicas=5"]):
-    run("kubectl", "apply", f"--namespace={NAMESPACE}", "--dry-run=server", "--validate=strict", "--filename=-",
-        stdin=helm("template", *options, "db"))
-    print(f"ok - the API server accepts the manifests with {options or 'the defaults'}")
+def pods():
+    release = Release()
+    runner, values = release.runner, release.values
+    values["application"] = {"user": "Shop's owner"}
+    values["loginRules"] = ["hostssl all postgres all scram-sha-256", "hostssl app \"Shop's owner\" all scram-sha-256"]
+    release.install("after the installation under the restricted policy")
+    login, secrets, pod = release.login, (secret("db"), secret("db-tls")), release.writing_pod()
+    check("the links verify certificates", query(login, pod.address, "SELECT count(*) FROM quorum.nodes"
+                                                 " WHERE is_voter AND conninfo LIKE '%verify-full%'"), [3])
+    (WORK / "ca.crt").write_text(secrets[1]["ca.crt"])
+    check("a client can verify the name of the Service", query(
+        {**login, "hostaddr": pod.address, "sslmode": "verify-full", "sslrootcert": WORK / "ca.crt"},
+        f"db-writer.{NAMESPACE}", "SELECT quorum.is_writer()"), [True])
+    owner = {**login, "user": "Shop's owner", "password": secrets[0]["application-password"]}
+    check("the application's role creates tables, and is no superuser",
+          query(owner, pod.address, "CREATE TABLE own (); SHOW is_superuser"), ["off"])
+    check("the login rules keep it out of other databases",
+          ["no pg_hba.conf entry" in refusal_of_login({**owner, "dbname": "postgres"}, address)
+           for address in runner.endpoints["db-readers"]], [True] * 3)
+    check("the token is good for the chart's pods alone",
+          [api.status_of(f"{PATH}/{path}", token=pod.token)
+           for path in ("pods/db-0", "pods/other", "pods", "secrets/db")], [200, 403, 403, 403])
+    check("the server has no token",
+          pod.containers["postgres"].execute("ls", "/var/run/secrets/kubernetes.io").returncode, 2)
 
-# ---- installation ----
+    # ---- a rolling update, after which the containers log in again ----
 
-runner = PodRunner(api, network, NAMESPACE)
-helm("install", "db")
-secrets = secret("db"), secret("db-tls")
-login = {"dbname": "app", "user": "postgres", "password": secrets[0]["postgres-password"], "sslmode": "require"}
-writer = Writer(login, lambda: runner.endpoints.get("db-writer"))
-settle("after the installation under the restricted policy")
-pod = writing_pod()
-check("the links verify certificates", query(login, pod.address, "SELECT count(*) FROM quorum.nodes"
-                                             " WHERE is_voter AND conninfo LIKE '%verify-full%'"), [3])
-(WORK / "ca.crt").write_text(secrets[1]["ca.crt"])
-check("a client can verify the name of the Service", query(
-    {**login, "hostaddr": pod.address, "sslmode": "verify-full", "sslrootcert": WORK / "ca.crt"},
-    f"db-writer.{NAMESPACE}", "SELECT quorum.is_writer()"), [True])
-with urllib.request.urlopen(f"http://{pod.address}:9187/metrics") as response:
-    metrics = response.read().decode().splitlines()
-check("the exporter has the cluster's metrics", [
-    line.split()[-1] for line in metrics
-    if line.startswith(("pg_quorum_status_is_leader", "pg_exporter_last_scrape_error"))], ["0", "1"])
-check("the token is good for the chart's pods alone", [
-    api.status_of(f"{PATH}/{path}", token=pod.token) for path in ("pods/db-0", "pods/other", "pods", "secrets/db")],
-    [200, 403, 403, 403])
-check("the server has no token",
-      pod.containers["postgres"].execute("ls", "/var/run/secrets/kubernetes.io").returncode, 2)
+    query(login, pod.address, "ALTER ROLE quorum_monitor PASSWORD 'not that of the Secret'")
+    values["settings"]["work_mem"] = "7MB"
+    release.upgrade("after a changed password and a rolling update")
+    check("each node has the new setting", [query(login, address, "SHOW work_mem")
+                                            for address in runner.endpoints["db-readers"]], [["7MB"]] * 3)
+    check("two pods were ready all the time", runner.fewest_ready, 2)
+    check("the secrets have stayed", (secret("db"), secret("db-tls")) == secrets)
+    found = metrics(release.writing_pod())
+    check("the exporter has the cluster's metrics", [found[name] for name in (
+        "pg_exporter_last_scrape_error", "pg_quorum_status_is_leader", "pg_quorum_backup_failing")], ["0", "1", "0"])
 
-# ---- a rolling update ----
+    # ---- the writer's machine dies ----
 
-runner.fewest_ready = 3
-values["settings"]["work_mem"] = "7MB"
-helm("upgrade", "db")
-settle("after a rolling update")
-check("each node has the new setting", [query(login, address, "SHOW work_mem")
-                                        for address in runner.endpoints["db-readers"]], [["7MB"]] * 3)
-check("two pods were ready all the time", runner.fewest_ready, 2)
-check("the secrets have stayed", (secret("db"), secret("db-tls")) == secrets)
+    old = release.writing_pod()
+    old.cut_off()
+    began = time.monotonic()
+    wait_until("the Service to follow", lambda: (addresses := runner.endpoints.get("db-writer"))
+               and old.address not in addresses, pause=0.05)
+    seconds = time.monotonic() - began
+    check(f"the writer's Service has followed the failover within 5 s, after {seconds:.1f}", seconds < 5)
+    check("to the new writer", query(login, release.writing_pod().address, "SELECT quorum.is_writer()"), [True])
+    release.replace(old)
+    release.settle("after the failover")
 
-# ---- the writer's machine dies ----
+    # ---- the first pod is evicted, and loses its volume ----
 
-old = writing_pod()
-old.cut_off()
-began = time.monotonic()
-wait_until("the Service to follow", lambda: (addresses := runner.endpoints.get("db-writer"))
-           and old.address not in addresses, pause=0.05)
-seconds = time.monotonic() - began
-check(f"the writer's Service has followed the failover within 5 s, after {seconds:.1f}", seconds < 5)
-check("to the new writer", query(login, writing_pod().address, "SELECT quorum.is_writer()"), [True])
-api.call(f"{PATH}/pods/{old.name}", method="DELETE")
-wait_until("its successor", lambda: runner.pods[old.name] is not old)
-settle("after the failover")
+    old = runner.pods["db-0"]
+    old.lose_volume()
+    wait_until("the eviction", lambda: evict("db-0") == 200)
+    check("the budget refuses a second eviction", evict("db-1"), 429)
+    release.wait_for_successor(old)
+    release.settle("after the loss of the first volume")
 
-# ---- the first pod is evicted, and loses its volume ----
+    # ---- a fourth node ----
 
-old = runner.pods["db-0"]
-old.cut_off()
-old.containers.pop("postgres").kill()
-shutil.rmtree(WORK / "volumes" / "data-db-0")
-wait_until("the eviction", lambda: evict("db-0") == 200)
-check("the budget refuses a second eviction", evict("db-1"), 429)
-wait_until("its successor", lambda: runner.pods["db-0"] is not old)
-settle("after the loss of the first volume")
+    values["replicas"] = 4
+    release.upgrade("after adding a node")
+    check("four voters",
+          query(login, release.writing_pod().address, "SELECT count(*) FROM quorum.nodes WHERE is_voter"), [4])
 
-# ---- a fourth node ----
 
-values["replicas"] = 4
-helm("upgrade", "db")
-settle("after adding a node")
-check("four voters", query(login, writing_pod().address, "SELECT count(*) FROM quorum.nodes WHERE is_voter"), [4])
+create_namespace(NAMESPACE)
+run_stages(rendering, options, pods)

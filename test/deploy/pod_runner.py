@@ -9,6 +9,7 @@ import json
 import os
 import re
 import secrets
+import shutil
 import ssl
 import subprocess
 import threading
@@ -79,7 +80,7 @@ class Pod(threading.Thread):
         self.name = self.metadata["name"]
         self._path = f"{runner.path}/pods/{self.name}"
         self._space, self.address = runner.network.plug()
-        self.containers, self.token = {}, None
+        self.volumes, self.initializers, self.containers, self.token = {}, {}, {}, None
         self.is_ready = self.is_cut_off = False
         self.deleted = threading.Event()
         self.start()
@@ -125,11 +126,11 @@ class Pod(threading.Thread):
             run("find", directory, "-type", "d", "-exec", "chmod", "g+s", "{}", "+")
         return directory
 
-    def _start_container(self, container, volumes):
+    def _start_container(self, container, *more_arguments):
         environment = {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": PORT}
 
         def expand(text):
-            return re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], text)
+            return re.sub(r"\$\$|\$\((\w+)\)", lambda match: environment[match[1]] if match[1] else "$", text)
 
         for variable in container["env"]:
             source = variable.get("valueFrom", {})
@@ -142,12 +143,21 @@ class Pod(threading.Thread):
                    f"--read-only={own['readOnlyRootFilesystem']}", "--read-only-tmpfs=false",
                    *(f"--cap-drop={name}" for name in own["capabilities"]["drop"]),
                    *([] if own["allowPrivilegeEscalation"] else ["--security-opt=no-new-privileges"]),
-                   *(f"--volume={volumes[mount['name']]}:{mount['mountPath']}:"
+                   *(f"--volume={self.volumes[mount['name']]}:{mount['mountPath']}:"
                      f"{'ro' if mount.get('readOnly') else 'rw'}" for mount in container.get("volumeMounts", []))]
         if "command" in container:
             options.append(f"--entrypoint={json.dumps([expand(word) for word in container['command']])}")
         return Container(f"{self.name}.{container['name']}", options, environment,
-                         map(expand, container.get("args", [])))
+                         [*map(expand, container.get("args", [])), *more_arguments], container["image"])
+
+    def restart(self, name, *more_arguments):
+        """For a container that has been stopped."""
+        container = next(each for each in self.spec["containers"] if each["name"] == name)
+        self.containers[name] = self._start_container(container, *more_arguments)
+        return self.containers[name]
+
+    def has_ended(self, name):
+        return name in self.containers and self.containers[name].process.poll() is not None
 
     def _report(self):
         self._api.call(f"{self._path}/status", {"status": {
@@ -164,14 +174,15 @@ class Pod(threading.Thread):
                 probe = server[kind]
                 if self.is_cut_off or time.monotonic() < due[kind]:
                     continue
-                for container in self.containers.values():
-                    assert self.is_cut_off or container.process.poll() is None, container.output()
+                if ended := [name for name in self.containers if self.has_ended(name)]:
+                    assert self.is_cut_off or set(ended) <= self._runner.may_end, self.containers[ended[0]].output()
                 result = self.containers[server["name"]].execute(*probe["exec"]["command"])
                 due[kind] = time.monotonic() + probe["periodSeconds"]
                 failures[kind] = failures[kind] + 1 if result.returncode else 0
                 has_failed = failures[kind] >= probe["failureThreshold"]
                 if kind == "livenessProbe":
-                    assert not failures[kind] or self.is_cut_off, f"{self.name}: {result}"
+                    is_excused = self.is_cut_off or server["name"] in self._runner.may_end
+                    assert not failures[kind] or is_excused, f"{self.name}: {result}"
                 elif has_failed if self.is_ready else not failures[kind]:
                     self.is_ready = not self.is_ready
                     self._report()
@@ -181,21 +192,32 @@ class Pod(threading.Thread):
         self.is_cut_off = True
         run("ip", "link", "set", "dev", self._space, "down")
 
+    def lose_volume(self):
+        self.cut_off()
+        self._kill()
+        shutil.rmtree(self.volumes["data"])
+
+    def _kill(self):
+        for name, container in self.containers.items():
+            if not self.has_ended(name):
+                container.kill()
+
     def run(self):
         node = f"machine-{self.name.rpartition('-')[2]}"
         self._api.status_of("/api/v1/nodes", {"metadata": {"name": node}})  # it may exist
         self._api.call(f"{self._path}/binding", {"metadata": {"name": self.name}, "target": {"name": node}})
-        volumes = {volume["name"]: self._make_volume(volume) for volume in self.spec["volumes"]}
-        self.containers = {each["name"]: self._start_container(each, volumes)
-                           for each in self.spec["containers"]}
+        self.volumes = {volume["name"]: self._make_volume(volume) for volume in self.spec["volumes"]}
         self._report()
+        for each in self.spec.get("initContainers", []):
+            container = self.initializers[each["name"]] = self._start_container(each)
+            assert container.process.wait() == 0, container.output()
+        self.containers = {each["name"]: self._start_container(each) for each in self.spec["containers"]}
         self._probe_until_deleted()
         self.is_ready = False
+        if self.is_cut_off:
+            self._kill()
         for container in self.containers.values():
-            if self.is_cut_off:
-                container.kill()
-            else:
-                container.stop()
+            container.stop()
         self._runner.network.unplug(self._space)
         self._api.call(f"{self._path}?gracePeriodSeconds=0", method="DELETE")
 
@@ -209,6 +231,7 @@ class PodRunner(threading.Thread):
         self.path = f"/api/v1/namespaces/{namespace}"
         self.pods, self.endpoints = {}, {}
         self.fewest_ready = 0
+        self.may_end = set()  # the names of containers; the end of any other fails the test
         self.start()
 
     def _follow_pods(self):

@@ -87,13 +87,13 @@ class Network:
 class Container:
     _numbers = itertools.count(1)
 
-    def __init__(self, name, options, environment, arguments=()):
+    def __init__(self, name, options, environment, arguments=(), image=IMAGE):
         self.name = f"{name}.{next(self._numbers)}"
         self._log = LOGS / f"{self.name}.log"
         with open(self._log, "w") as log:
             self.process = subprocess.Popen(
                 ["podman", "run", "--pull=never", "--no-healthcheck", f"--name={self.name}", *options,
-                 *(f"--env={key}={value}" for key, value in environment.items()), IMAGE, *arguments],
+                 *(f"--env={key}={value}" for key, value in environment.items()), image, *arguments],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def output(self):

@@ -1,17 +1,21 @@
-{{- $name := include "name" . -}}
+{{- $name := include "pg-quorum.name" . }}
+{{- $account := include "pg-quorum.serviceAccount" . -}}
 # Only the container that sets the writer's label gets a token, which is good for these pods alone.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  name: {{ $account }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -25,7 +29,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
+  - {kind: ServiceAccount, name: {{ $account }}, namespace: {{ .Release.Namespace | quote }}}

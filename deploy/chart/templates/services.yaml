@@ -1,14 +1,14 @@
-{{- $name := include "name" . -}}
+{{- $name := include "pg-quorum.name" . -}}
 # The pods' own names, which they need in order to become ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-nodes
-  labels: {{- include "labels" . | nindent 4 }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{- include "selector" . | nindent 4 }}
+  selector: {{- include "pg-quorum.selector" . | nindent 4 }}
   ports:
     - {name: postgresql, port: 5432}
     {{- if .Values.metrics.enabled }}
@@ -20,11 +20,20 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-writer
-  labels: {{- include "labels" . | nindent 4 }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
+  {{- with (.Values.service).loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
-    {{- include "selector" . | nindent 4 }}
+    {{- include "pg-quorum.selector" . | nindent 4 }}
     pg-quorum/writer: "true"
   ports:
     - {name: postgresql, port: 5432}
@@ -34,8 +43,17 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-readers
-  labels: {{- include "labels" . | nindent 4 }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
+  {{- with (.Values.readerService).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
-  selector: {{- include "selector" . | nindent 4 }}
+  {{- with (.Values.readerService).type }}
+  type: {{ . }}
+  {{- end }}
+  {{- with (.Values.readerService).loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector: {{- include "pg-quorum.selector" . | nindent 4 }}
   ports:
     - {name: postgresql, port: 5432}

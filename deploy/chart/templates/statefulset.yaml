@@ -1,5 +1,14 @@
-{{- $name := include "name" . }}
+{{- $name := include "pg-quorum.name" . }}
 {{- $most := 16 }}
+{{- $backup := .Values.backup | default dict }}
+{{- $restore := .Values.restore | default dict }}
+{{- $settings := .Values.settings | default dict }}
+{{- if not (contains "/run/postgresql" (get $settings "unix_socket_directories" | default "/run/postgresql")) }}
+{{- fail "unix_socket_directories must contain /var/run/postgresql, where the other containers log in" }}
+{{- end }}
+{{- if and $backup.enabled (pick $settings "archive_mode" "archive_command" "archive_library") }}
+{{- fail "with backup.enabled, the chart sets up archiving; remove it from settings" }}
+{{- end }}
 {{- if or (lt (int .Values.replicas) 1) (gt (int .Values.replicas) $most) }}
 {{- fail "a cluster has 1 to 16 replicas" }}
 {{- end -}}
@@ -7,7 +16,10 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{- include "labels" . | nindent 4 }}
+  {{- include "pg-quorum.metadata" . | nindent 2 }}
+  {{- with .Values.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
@@ -15,18 +27,17 @@ spec:
   podManagementPolicy: Parallel
   minReadySeconds: 5
   selector:
-    matchLabels: {{- include "selector" . | nindent 6 }}
+    matchLabels: {{- include "pg-quorum.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "labels" . | nindent 8 }}
-      annotations:
-        kubectl.kubernetes.io/default-container: postgres
-        {{- if .Values.metrics.enabled }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9187"
-        {{- end }}
+      labels: {{ merge (include "pg-quorum.labels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+      {{- $annotations := dict "kubectl.kubernetes.io/default-container" "postgres" }}
+      {{- if and .Values.metrics.enabled (not (.Values.metrics.podMonitor).enabled) }}
+      {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9187") }}
+      {{- end }}
+      annotations: {{ mergeOverwrite $annotations (.Values.podAnnotations | default dict) | toJson }}
     spec:
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ include "pg-quorum.serviceAccount" . }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 120
@@ -39,7 +50,7 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: {{ . }}
               labelSelector:
-                matchLabels: {{- include "selector" $ | nindent 18 }}
+                matchLabels: {{- include "pg-quorum.selector" $ | nindent 18 }}
       {{- end }}
       securityContext:
         runAsNonRoot: true
@@ -52,9 +63,30 @@ spec:
         {{- with .Values.fsGroup }}
         fsGroup: {{ int . }}
         {{- end }}
+      {{- if $restore.enabled }}
+      initContainers:
+        - name: restore
+          {{- include "pg-quorum.container" . | nindent 10 }}
+          command:
+            - pg-quorum-backup
+            - restore
+            - {{ print "--target=" (required "set restore.target to a time, or to \"latest\"" $restore.target) | quote }}
+            {{- with $restore.path }}
+            - {{ print "--path=" . | quote }}
+            {{- end }}
+            {{- with $restore.stanza }}
+            - {{ print "--stanza=" . | quote }}
+            {{- end }}
+          env:
+            {{- include "pg-quorum.dataVariables" . | nindent 12 }}
+            {{- include "pg-quorum.peerVariables" . | nindent 12 }}
+            {{- include "pg-quorum.extraVariables" . | nindent 12 }}
+          resources: {{ toJson $backup.resources }}
+          volumeMounts: {{- include "pg-quorum.dataMounts" . | nindent 12 }}
+      {{- end }}
       containers:
         - name: postgres
-          {{- include "container" . | nindent 10 }}
+          {{- include "pg-quorum.container" . | nindent 10 }}
           args:
             - postgres
             {{- if .Values.tls.enabled }}
@@ -62,26 +94,39 @@ spec:
             - --ssl_cert_file=/etc/pg_tls/tls.crt
             - --ssl_key_file=/etc/pg_tls/tls.key
             {{- end }}
-            {{- range $setting, $value := .Values.settings }}
+            {{- if $backup.enabled }}
+            - --archive_mode=on
+            - --archive_command=pg-quorum-pgbackrest archive-push %p
+            {{- if not (hasKey $settings "archive_timeout") }}
+            - --archive_timeout=60
+            {{- end }}
+            {{- end }}
+            {{- range .Values.loginRules }}
+            - {{ print "--login-rule=" . | replace "$" "$$" | quote }}
+            {{- end }}
+            {{- range $setting, $value := $settings }}
             - {{ print "--" $setting "=" $value | quote }}
             {{- end }}
           env:
-            - {name: PGDATA, value: /var/lib/postgresql/data/pgdata}
-            - {name: POSTGRES_DB, value: {{ quote .Values.database }}}
-            - {name: POSTGRES_PASSWORD, valueFrom: {{ include "password" (list . "postgres-password") }}}
-            - {name: MONITOR_PASSWORD, valueFrom: {{ include "password" (list . "monitor-password") }}}
-            - {name: QUORUM_PASSWORD, valueFrom: {{ include "password" (list . "peer-password") }}}
-            - {name: QUORUM_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: QUORUM_HOST, value: "$(QUORUM_NAME).{{ $name }}-nodes.{{ include "domain" . }}"}
-            - {name: QUORUM_PEERS, value: {{ include "hosts" (list . .Values.replicas) | quote }}}
+            {{- include "pg-quorum.dataVariables" . | nindent 12 }}
+            {{- include "pg-quorum.peerVariables" . | nindent 12 }}
+            - {name: POSTGRES_PASSWORD, valueFrom: {{ include "pg-quorum.password" (list . "postgres-password") }}}
+            - {name: MONITOR_PASSWORD, valueFrom: {{ include "pg-quorum.password" (list . "monitor-password") }}}
+            {{- with (.Values.application).user }}
+            - {name: APPLICATION_USER, value: {{ replace "$" "$$" . | quote }}}
+            - name: APPLICATION_PASSWORD
+              valueFrom: {{ include "pg-quorum.password" (list $ "application-password") }}
+            {{- end }}
             # A new pod must be able to join before the others have restarted with its name.
-            - {name: QUORUM_ALLOW, value: "0.0.0.0/0,::/0,{{ include "hosts" (list . $most) }}"}
+            - {name: QUORUM_ALLOW, value: "0.0.0.0/0,::/0,{{ include "pg-quorum.hosts" (list . $most) }}"}
             {{- if .Values.heal }}
             - {name: QUORUM_HEAL, value: "on"}
             {{- end }}
-            {{- if .Values.tls.enabled }}
-            - {name: QUORUM_TLS, value: sslmode=verify-full sslrootcert=/etc/pg_tls/ca.crt}
+            {{- if $backup.enabled }}
+            # The container "backup" notices a rebuilt node by itself.
+            - {name: QUORUM_HEAL_AFTER, value: "true"}
             {{- end }}
+            {{- include "pg-quorum.extraVariables" . | nindent 12 }}
           ports:
             - {name: postgresql, containerPort: 5432}
           readinessProbe:
@@ -96,17 +141,13 @@ spec:
             failureThreshold: 4
           resources: {{ toJson .Values.resources }}
           volumeMounts:
-            - {name: data, mountPath: /var/lib/postgresql/data}
-            - {name: socket, mountPath: /var/run/postgresql}
             - {name: shm, mountPath: /dev/shm}
-            - {name: tmp, mountPath: /tmp}
             - {name: init, mountPath: /docker-entrypoint-initdb.d, readOnly: true}
-            {{- if .Values.tls.enabled }}
-            - {name: tls, mountPath: /etc/pg_tls, readOnly: true}
-            {{- end }}
+            {{- include "pg-quorum.dataMounts" . | nindent 12 }}
 
+        # The other containers log in on the socket, without a password, so that a changed one cannot stop them.
         - name: label-writer
-          {{- include "container" . | nindent 10 }}
+          {{- include "pg-quorum.container" . | nindent 10 }}
           command:
             - pg-quorum-label-writer
             - $(POD)
@@ -115,25 +156,43 @@ spec:
             {{- end }}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: PGHOST, value: 127.0.0.1}
+            - {name: PGHOST, value: /var/run/postgresql}
             - {name: PGDATABASE, value: {{ quote .Values.database }}}
             - {name: PGUSER, value: quorum_monitor}
-            - {name: PGPASSWORD, valueFrom: {{ include "password" (list . "monitor-password") }}}
           resources: {{ toJson .Values.sidecarResources }}
           volumeMounts:
+            - {name: socket, mountPath: /var/run/postgresql, readOnly: true}
             - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
         {{- if .Values.metrics.enabled }}
 
         - name: metrics
-          {{- include "container" . | nindent 10 }}
+          {{- include "pg-quorum.container" . | nindent 10 }}
           command: [prometheus-postgres-exporter, --extend.query-path=/usr/share/pg_quorum/queries.yaml]
           env:
-            - {name: DATA_SOURCE_URI, value: "127.0.0.1:5432/{{ urlquery .Values.database }}?sslmode=disable"}
-            - {name: DATA_SOURCE_USER, value: quorum_monitor}
-            - {name: DATA_SOURCE_PASS, valueFrom: {{ include "password" (list . "monitor-password") }}}
+            - {name: DATA_SOURCE_NAME, value: host=/var/run/postgresql user=quorum_monitor sslmode=disable}
+            - {name: PGDATABASE, value: {{ quote .Values.database }}}
           ports:
             - {name: metrics, containerPort: 9187}
           resources: {{ toJson .Values.sidecarResources }}
+          volumeMounts:
+            - {name: socket, mountPath: /var/run/postgresql, readOnly: true}
+        {{- end }}
+        {{- if $backup.enabled }}
+
+        - name: backup
+          {{- include "pg-quorum.container" . | nindent 10 }}
+          command:
+            - pg-quorum-backup
+            - schedule
+            - {{ print "--full=" (required "set backup.schedule.full" ($backup.schedule).full) | quote }}
+            {{- with ($backup.schedule).differential }}
+            - {{ print "--differential=" . | quote }}
+            {{- end }}
+          env:
+            {{- include "pg-quorum.dataVariables" . | nindent 12 }}
+            {{- include "pg-quorum.extraVariables" . | nindent 12 }}
+          resources: {{ toJson $backup.resources }}
+          volumeMounts: {{- include "pg-quorum.dataMounts" . | nindent 12 }}
         {{- end }}
       volumes:
         - {name: socket, emptyDir: {}}
@@ -152,6 +211,12 @@ spec:
               - serviceAccountToken: {path: token}
               - configMap: {name: kube-root-ca.crt}
               - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        {{- if and (or $backup.enabled $restore.enabled) $backup.existingSecret }}
+        - {name: backup, secret: {secretName: {{ quote $backup.existingSecret }}}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
