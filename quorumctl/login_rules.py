@@ -210,7 +210,10 @@ def warn_of_differences(server: Server, cluster: Cluster, database: str, report:
         report.warn(f"could not compare the login rules with the leader's: {failure}")
         return
     if ours and theirs:
-        ours, theirs = ([rule for rule in rules if not rule.block] for rules in (ours, theirs))
+        # "run" writes its own rules only after the join, and has suspended those that the server inherited.
+        is_of_run = any(map(peer_rules.is_of_run, _read_lines(Path(server.setting("hba_file")))))
+        ours, theirs = ([rule for rule in rules if not (rule.block or is_of_run and peer_rules.is_of_run(rule.text))]
+                        for rules in (ours, theirs))
         if rule := client_rules.find_lockout(theirs, ours, members):
             report.warn(f"this server would lock out clients that the leader admits by {rule}. {HOW_TO_ADD}")
         if rule := client_rules.find_lockout(ours, theirs, members):

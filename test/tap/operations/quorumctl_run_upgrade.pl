@@ -84,6 +84,7 @@ foreach my $step ('create an empty server', 'create database app', 'join the clu
 }
 launch($n1);
 is_upgraded($n1);
+unlike(output($n1), qr/lock out/, 'without a warning about the rule that it writes after the join');
 
 launch(with_programs(empty($n2), $new));
 is_upgraded($n2);
