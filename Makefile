@@ -97,6 +97,8 @@ else
 MODULE_big = pg_quorum
 EXTENSION = pg_quorum
 DATA = $(wildcard extension/pg_quorum--*.sql)
+EXTENSION_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" pg_quorum.control)
+DATA_built = build/pg_quorum--$(EXTENSION_VERSION).sql
 SCRIPTS = monitoring/quorum-top
 PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
@@ -131,6 +133,15 @@ override with_llvm = no
 
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
+
+# The install script of the current version; see extension/README.  A subject may use those before it.
+SQL_SUBJECTS = schema log status statistics tables table_definition databases verify membership links write_mode \
+	resync backups services locks queues key_value transactions slots subscriptions configuration local_objects \
+	replacements superseded
+$(DATA_built): $(SQL_SUBJECTS:%=extension/install/%.sql) Makefile
+	$(MKDIR_P) $(@D)
+	cat $(filter %.sql,$^) >$@.tmp
+	mv -f $@.tmp $@
 
 # quorumctl is a Python package with a launcher, to which the directory of programs has a link.
 # Without Python it cannot run, and gets no manual page.

@@ -14,7 +14,7 @@ WORKDIR /source
 COPY Makefile pg_quorum.control ./
 COPY quorumctl/machine_settings.def quorumctl/
 COPY src src
-RUN make -s -j"$(nproc)" PG_CONFIG="$(echo /usr/lib/postgresql/*/bin/pg_config)"
+RUN make -s -j"$(nproc)" pg_quorum.so PG_CONFIG="$(echo /usr/lib/postgresql/*/bin/pg_config)"
 COPY extension extension
 COPY monitoring monitoring
 COPY quorumctl quorumctl

@@ -1,0 +1,217 @@
+/*
+ * status.sql
+ *	  The health of this node and of the other members, and the progress of long operations.
+ *
+ * The views read shared memory and never wait for the cluster, so they work without a quorum.
+ */
+
+/* ---- this node ---- */
+
+CREATE FUNCTION quorum.node_status_1_2(
+	OUT node_name text, OUT role text, OUT leader_name text, OUT ballot text, OUT has_quorum bool,
+	OUT voters int, OUT voters_reachable int, OUT quorum_size int, OUT chosen_index bigint,
+	OUT applied_index bigint, OUT last_error text, OUT log_format int, OUT writes text,
+	OUT no_quorum_since timestamptz, OUT worker_seen_at timestamptz, OUT resync_status text,
+	OUT failover_problem text, OUT xid_lag bigint, OUT throttled_by text, OUT write_limit bigint)
+	AS 'MODULE_PATHNAME', 'quorum_node_status_1_2' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.node_status_1_2() IS 'internal: beneath the view quorum.status';
+
+CREATE VIEW quorum.status AS
+	SELECT node_name, role, leader_name, ballot, has_quorum, voters, voters_reachable, quorum_size,
+		   chosen_index, applied_index, last_error, log_format, writes, no_quorum_since,
+		   worker_seen_at, resync_status, failover_problem, xid_lag, throttled_by, write_limit
+	FROM quorum.node_status_1_2();
+REVOKE ALL ON quorum.status FROM PUBLIC;
+GRANT SELECT ON quorum.status TO PUBLIC;
+COMMENT ON VIEW quorum.status IS
+	'this node, one row; reading it never waits, whatever the cluster does';
+COMMENT ON COLUMN quorum.status.node_name IS
+	'name of this node; NULL as long as it is in no cluster';
+COMMENT ON COLUMN quorum.status.role IS
+	'leader, follower, candidate, learner, stopped, or removed (no member of the cluster any more)';
+COMMENT ON COLUMN quorum.status.leader_name IS 'the leader as far as this node knows';
+COMMENT ON COLUMN quorum.status.ballot IS
+	'highest ballot that this node has promised: round and number of the node that made it';
+COMMENT ON COLUMN quorum.status.has_quorum IS
+	'leader: a majority answers; other nodes: they hear a leader whose majority answers';
+COMMENT ON COLUMN quorum.status.voters IS 'number of voting members';
+COMMENT ON COLUMN quorum.status.voters_reachable IS
+	'how many of them this node reaches, itself included';
+COMMENT ON COLUMN quorum.status.quorum_size IS 'how many of them must agree';
+COMMENT ON COLUMN quorum.status.chosen_index IS 'last log index that this node knows to be chosen';
+COMMENT ON COLUMN quorum.status.applied_index IS
+	'last log index whose effect is in the tables of this node';
+COMMENT ON COLUMN quorum.status.last_error IS 'why this node stands still; NULL if it does not';
+COMMENT ON COLUMN quorum.status.log_format IS
+	'format of the cluster''s log: it is raised by itself once all members understand a newer '
+	'one, and older builds can''t be members then';
+COMMENT ON COLUMN quorum.status.writes IS
+	'which nodes take writes of replicated tables: leader, or any; see quorum.set_writes()';
+COMMENT ON COLUMN quorum.status.no_quorum_since IS
+	'since when this node has no quorum; NULL: it has one';
+COMMENT ON COLUMN quorum.status.worker_seen_at IS
+	'when its consensus worker was last seen alive; more than a second ago: its disk is slow, or '
+	'it hangs';
+COMMENT ON COLUMN quorum.status.resync_status IS
+	'while apply fails: when this node will resynchronize by itself, or why it will not';
+COMMENT ON COLUMN quorum.status.failover_problem IS
+	'on the leader: why no replica can take over; NULL if one can';
+COMMENT ON COLUMN quorum.status.xid_lag IS
+	'how many transaction IDs this node has yet to skip to catch up with the cluster';
+COMMENT ON COLUMN quorum.status.throttled_by IS
+	'while flow control delays commits on this node: the fastest replica, which sets the limit';
+COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
+
+CREATE FUNCTION quorum.is_ready() RETURNS bool
+	AS 'MODULE_PATHNAME', 'quorum_is_ready' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.is_ready() IS
+	'whether this node is a member that has a quorum and is applying the log; never waits';
+
+/* ---- all members ---- */
+
+CREATE FUNCTION quorum.node_problems(
+	OUT node_name text, OUT problem text, OUT cannot_serve bool, OUT description text,
+	OUT detail text, OUT remedy text)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_problems' LANGUAGE C VOLATILE ROWS 1;
+COMMENT ON FUNCTION quorum.node_problems() IS 'internal: beneath the view quorum.problems';
+
+CREATE VIEW quorum.problems AS SELECT * FROM quorum.node_problems();
+GRANT SELECT ON quorum.problems TO PUBLIC;
+COMMENT ON VIEW quorum.problems IS 'what would make each member a poor leader, and the remedy';
+COMMENT ON COLUMN quorum.problems.node_name IS 'the member that reports the problem';
+COMMENT ON COLUMN quorum.problems.problem IS 'the stable name of the kind of problem';
+COMMENT ON COLUMN quorum.problems.cannot_serve IS
+	'a leader with this problem switches over; other problems only make a node a later choice';
+COMMENT ON COLUMN quorum.problems.description IS 'the problem in words';
+COMMENT ON COLUMN quorum.problems.detail IS 'the settings, files or objects concerned';
+COMMENT ON COLUMN quorum.problems.remedy IS 'what cures it';
+
+CREATE FUNCTION quorum.node_members_1_2(
+	OUT node_id int, OUT node_name text, OUT conninfo text, OUT is_voter bool, OUT is_leader bool,
+	OUT reachable bool, OUT accepted_index bigint, OUT applied_index bigint, OUT lag_entries bigint,
+	OUT last_contact timestamptz, OUT round_trip interval, OUT as_voter bool, OUT link_state text,
+	OUT link_kind text, OUT link_error text, OUT link_since timestamptz, OUT newest_log_format int,
+	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
+	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
+	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
+	OUT apply_backlog interval, OUT joining bool, OUT join_progress text, OUT cluster_slots bool)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
+COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
+
+CREATE VIEW quorum.nodes AS
+	SELECT node_name, conninfo, is_voter, as_voter, is_leader, reachable, accepted_index,
+		   applied_index, lag_entries, last_contact, round_trip, link_state, link_kind, link_error,
+		   link_since, newest_log_format, role, trouble, last_error, stopped_at_index, blocked_by,
+		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
+		   apply_backlog, joining, join_progress, cluster_slots,
+		   (SELECT pg_catalog.array_agg(p.problem) FROM quorum.node_problems() AS p
+			WHERE p.node_name = m.node_name) AS problems
+	FROM quorum.node_members_1_2() AS m;
+REVOKE ALL ON quorum.nodes FROM PUBLIC;
+GRANT SELECT ON quorum.nodes TO PUBLIC;
+COMMENT ON VIEW quorum.nodes IS
+	'the members of the cluster, as they tell of themselves and of each other; what nobody can '
+	'tell is NULL';
+COMMENT ON COLUMN quorum.nodes.node_name IS 'name of the member';
+COMMENT ON COLUMN quorum.nodes.conninfo IS 'how the other nodes reach it; passwords are left out';
+COMMENT ON COLUMN quorum.nodes.is_voter IS 'it votes; false: it is still catching up, or a learner';
+COMMENT ON COLUMN quorum.nodes.as_voter IS
+	'it is to vote once it has caught up; false: it was made a learner by join_cluster()';
+COMMENT ON COLUMN quorum.nodes.is_leader IS 'it leads, as far as this node knows';
+COMMENT ON COLUMN quorum.nodes.reachable IS 'this node can send to it now';
+COMMENT ON COLUMN quorum.nodes.accepted_index IS
+	'everything up to this log index is on its disk, as far as reported';
+COMMENT ON COLUMN quorum.nodes.applied_index IS
+	'last log index whose effect is in its tables, as far as reported; of a node with version '
+	'1.0: up to which it knows the log to be chosen';
+COMMENT ON COLUMN quorum.nodes.lag_entries IS
+	'entries that were chosen and not yet in its tables when it last reported; of one that is '
+	'silent, by now';
+COMMENT ON COLUMN quorum.nodes.last_contact IS 'when this node last heard from it';
+COMMENT ON COLUMN quorum.nodes.round_trip IS 'last measured time from a message to its answer';
+COMMENT ON COLUMN quorum.nodes.link_state IS
+	'the links of the other members to it, the worst of them: connecting, up, down, or refused, '
+	'which somebody has to see to';
+COMMENT ON COLUMN quorum.nodes.link_kind IS
+	'what that link has taken: a walsender, or an ordinary connection, for which applications '
+	'compete';
+COMMENT ON COLUMN quorum.nodes.link_error IS 'which member''s link is not up, and why';
+COMMENT ON COLUMN quorum.nodes.link_since IS 'since when its state is this';
+COMMENT ON COLUMN quorum.nodes.newest_log_format IS
+	'that its version of pg_quorum understands; see log_format in quorum.status';
+COMMENT ON COLUMN quorum.nodes.role IS
+	'leader, follower, candidate, learner, witness, stopped, or removed, as it says; NULL: it is '
+	'not heard';
+COMMENT ON COLUMN quorum.nodes.trouble IS
+	'what to look at: stopped, not applying, refused, unreachable, link down, impaired, blocked, '
+	'slow disk, or lagging; NULL: nothing';
+COMMENT ON COLUMN quorum.nodes.last_error IS 'as last_error in its quorum.status';
+COMMENT ON COLUMN quorum.nodes.stopped_at_index IS
+	'log index of the entry at which it stands still; NULL: it goes on';
+COMMENT ON COLUMN quorum.nodes.blocked_by IS 'process there whose lock that entry waits for';
+COMMENT ON COLUMN quorum.nodes.lag_time IS
+	'for how long the first entry that is not in its tables has been chosen; 0: it has all';
+COMMENT ON COLUMN quorum.nodes.journal_sync_time IS
+	'how long its journal takes to be durable, of late; NULL: nothing was written';
+COMMENT ON COLUMN quorum.nodes.leader_priority IS 'its setting quorum.leader_priority';
+COMMENT ON COLUMN quorum.nodes.version IS 'of pg_quorum there; NULL: 1.0, which does not tell';
+COMMENT ON COLUMN quorum.nodes.server_version IS 'of PostgreSQL there';
+COMMENT ON COLUMN quorum.nodes.reported_at IS
+	'when it told what stands here; an old time: it is not heard any more';
+COMMENT ON COLUMN quorum.nodes.apply_backlog IS
+	'estimated time that it needs to apply what is committed; NULL while it makes no progress';
+COMMENT ON COLUMN quorum.nodes.joining IS
+	'it reports that it has joined, and is still copying the tables or catching up';
+COMMENT ON COLUMN quorum.nodes.join_progress IS
+	'what a joining node is doing, and how far it has got';
+COMMENT ON COLUMN quorum.nodes.cluster_slots IS
+	'its setting quorum.cluster_slots, which should be the same on all nodes with tables';
+COMMENT ON COLUMN quorum.nodes.problems IS
+	'what would make it a poor leader, see quorum.problems; NULL if it reports nothing';
+
+/* The variant with fewer columns, which quorum.tables and quorum.checks use for the names. */
+CREATE FUNCTION quorum.node_members(
+	OUT node_id int, OUT node_name text, OUT conninfo text, OUT is_voter bool, OUT is_leader bool,
+	OUT reachable bool, OUT accepted_index bigint, OUT applied_index bigint, OUT lag_entries bigint,
+	OUT last_contact timestamptz, OUT round_trip interval, OUT as_voter bool)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_members' LANGUAGE C VOLATILE ROWS 5;
+REVOKE ALL ON FUNCTION quorum.node_members() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_members() TO PUBLIC;
+COMMENT ON FUNCTION quorum.node_members() IS
+	'internal: beneath the views quorum.nodes and quorum.tables';
+
+/* ---- long operations ---- */
+
+CREATE FUNCTION quorum.node_progress(
+	OUT pid int, OUT command text, OUT phase text, OUT table_name text, OUT done bigint,
+	OUT total bigint, OUT unit text, OUT per_second float8, OUT time_left interval,
+	OUT started_at timestamptz)
+	RETURNS SETOF record
+	AS 'MODULE_PATHNAME', 'quorum_node_progress' LANGUAGE C VOLATILE ROWS 1;
+REVOKE ALL ON FUNCTION quorum.node_progress() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_progress() TO pg_monitor, quorum_admin;
+COMMENT ON FUNCTION quorum.node_progress() IS 'internal: beneath the view quorum.progress';
+
+CREATE VIEW quorum.progress AS
+	SELECT pid, command, phase, table_name, done, total, unit, per_second, time_left, started_at,
+		   (SELECT a.datname::text FROM pg_catalog.pg_stat_activity AS a WHERE a.pid = p.pid) AS database
+	FROM quorum.node_progress() AS p;
+GRANT SELECT ON quorum.progress TO pg_monitor, quorum_admin;
+COMMENT ON VIEW quorum.progress IS 'long work that is under way on this node';
+COMMENT ON COLUMN quorum.progress.pid IS 'the process that does it';
+COMMENT ON COLUMN quorum.progress.command IS
+	'join_cluster, replicate, repair, index build, or copy of the tables (see also '
+	'quorum.snapshot_progress)';
+COMMENT ON COLUMN quorum.progress.phase IS 'what it is at';
+COMMENT ON COLUMN quorum.progress.table_name IS 'the table that it is at; NULL: none';
+COMMENT ON COLUMN quorum.progress.done IS 'so much of it is done';
+COMMENT ON COLUMN quorum.progress.total IS 'of about so much; NULL: not known';
+COMMENT ON COLUMN quorum.progress.unit IS 'entries, rows, parts, blocks or bytes';
+COMMENT ON COLUMN quorum.progress.per_second IS 'so much of it was done in each second so far';
+COMMENT ON COLUMN quorum.progress.time_left IS 'what is left at that rate; NULL: not known';
+COMMENT ON COLUMN quorum.progress.started_at IS 'when it began';
+COMMENT ON COLUMN quorum.progress.database IS
+	'where the process is connected; table_name is NULL for a table of another database';
