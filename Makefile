@@ -103,7 +103,7 @@ SCRIPTS = monitoring/quorum-top
 PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
 # src/README says what each folder may use.  The server provides the CRC, so the core's own is only for tests.
-SOURCES = $(filter-out %/crc32c.c,$(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c)))
+SOURCES = $(filter-out %/crc32c.c,$(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c src/*/*/*/*.c)))
 
 OBJS = $(SOURCES:.c=.o)
 

@@ -1,6 +1,6 @@
 """heal: "join --rebuild" for a node that waits for a clone.  A timer runs it, so each run resumes the last.
 
-  1. The server asks for a clone in quorum.status; see src/ipc/clone_wait.h.
+  1. The server asks for a clone in quorum.status; see src/ipc/status/clone_wait.h.
   2. heal checks the cluster, and that the node has nothing of its own.  If it refuses, it tells the server.
   3. It writes a plan, and removes the node from the cluster.  The rest is an ordinary join, which must keep
      the old data until the new node has caught up.
@@ -36,7 +36,7 @@ from .status import problems_of
 
 PLAN = "pgsql_tmp_heal"  # base backups skip such a name
 
-# The server's files and texts; see src/ipc/clone_wait.c and src/replica/resync/resync.c.
+# The server's files and texts; see src/ipc/status/clone_wait.c and src/replica/resync/resync.c.
 REFUSAL = "pg_quorum/pgsql_tmp_journal/clone_refusal"
 LAST_RESYNC = "pg_quorum/pgsql_tmp_journal/last_resync"
 REQUESTS = ("waiting for a clone", "no clone: ")

@@ -29,7 +29,7 @@ LIBRARY_LISTS = ("shared_preload_libraries", "session_preload_libraries", "local
 
 WILDCARDS = ("*", "0.0.0.0", "::")
 
-# Names the node whose archiving quorumctl has turned off; see src/replica/verify/archive_check.c.
+# Names the node whose archiving quorumctl has turned off; see src/replica/health/archive_check.c.
 ARCHIVING_STOPPED = "quorumctl.archiving_stopped"
 
 # These are off by default, because they could surprise a program that was written for an earlier release.

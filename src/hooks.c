@@ -41,8 +41,8 @@
 #include "cdc/decoding/publication_tables.h"
 #include "cdc/slots/message_guard.h"
 #include "consensus/self_check.h"
-#include "ipc/worker_slots.h"
-#include "replica/apply/unlogged_tables.h"
+#include "ipc/apply/worker_slots.h"
+#include "replica/apply/databases/unlogged_tables.h"
 #include "replica/config/member_settings.h"
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_send_instance.h"
@@ -67,17 +67,17 @@
 #include "schema/single_tables/local_keys.h"
 #include "schema/types/type_oids.h"
 #include "schema/types/type_renumber.h"
-#include "transaction/capture/analyzed_tables.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/foreign_tables.h"
-#include "transaction/capture/large_objects.h"
-#include "transaction/capture/local_effects.h"
-#include "transaction/capture/notifications.h"
-#include "transaction/capture/state_guard.h"
-#include "transaction/capture/stream_truncates.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/checks/state_guard.h"
+#include "transaction/capture/effects/analyzed_tables.h"
+#include "transaction/capture/effects/local_effects.h"
+#include "transaction/capture/effects/notifications.h"
+#include "transaction/capture/effects/xid_floor.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/rows/large_objects.h"
+#include "transaction/capture/rows/stream_truncates.h"
 #include "transaction/commit/early_chunks.h"
 #include "transaction/commit/logical_messages.h"
 #include "transaction/commit/xact_status.h"
@@ -339,7 +339,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		return;
 	}
 	home_only_note_function(object_id);
-	owner_rights_note_function(object_id);
+	owner_privileges_note_function(object_id);
 	local_effects_note_function(object_id);
 	notifications_note_function(object_id);
 	logical_messages_note_function(object_id);
@@ -409,7 +409,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 static bool
 claims_hook(Oid function)
 {
-	return (others_claims != NULL && others_claims(function)) || owner_rights_claims(function) ||
+	return (others_claims != NULL && others_claims(function)) || owner_privileges_claims(function) ||
 		notifications_claims(function) || recovery_functions_claims(function) ||
 		logical_messages_claims(function) || xact_status_claims(function);
 }
@@ -420,7 +420,7 @@ function_hook(FmgrHookEventType event, FmgrInfo *function, Datum *state)
 {
 	if (event != FHET_START)
 		state_guard_leave_function();
-	owner_rights_around_function(event, function, state);
+	owner_privileges_around_function(event, function, state);
 	if (event == FHET_START)
 		state_guard_enter_function(function->fn_oid);
 }
@@ -484,7 +484,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	database_guard_xact,
 	peer_role_guard_xact,
 	catalog_updates_xact,		/* may ask for confirmation by a replica */
-	instance_xact,				/* publishes a commit before the step below passes the turn on */
+	instance_xact,				/* publishes a commit before the step below lets later entries commit */
 
 	commit_gate_xact,
 

@@ -15,7 +15,7 @@
 
 #include "api/cluster/restored_server.h"
 #include "api/services/expiry.h"
-#include "api/services/keeper.h"
+#include "api/services/services_worker.h"
 #include "api/services/messages.h"
 #include "api/views/stats_view.h"
 #include "base/catalog/database_state.h"
@@ -49,31 +49,31 @@
 #include "consensus/wal_probe.h"
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
-#include "ipc/bulk_flow.h"
-#include "ipc/config_digest.h"
-#include "ipc/database_turn.h"
-#include "ipc/failover_watch.h"
-#include "ipc/flow_control.h"
-#include "ipc/known_nodes.h"
-#include "ipc/lease_clock.h"
-#include "ipc/node_problems.h"
-#include "ipc/office.h"
-#include "ipc/open_requests.h"
-#include "ipc/pinned_table.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_lease.h"
-#include "ipc/read_round.h"
-#include "ipc/resync_state.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/service_changes.h"
-#include "ipc/waiting_line.h"
-#include "ipc/worker_slots.h"
+#include "ipc/flow/bulk_flow.h"
+#include "ipc/status/config_digest.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/status/failover_watch.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/services/lease_clock.h"
+#include "ipc/status/node_problems.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/apply/pinned_table.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/reads/read_lease.h"
+#include "ipc/reads/read_round.h"
+#include "ipc/apply/resync_state.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/services/service_changes.h"
+#include "ipc/proposals/wait_queue.h"
+#include "ipc/apply/worker_slots.h"
 #include "log/entries/token_memory.h"
 #include "log/markers/marked_commits.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/sequence_reserves.h"
-#include "replica/apply/ahead.h"
-#include "replica/apply/unlogged_tables.h"
+#include "replica/apply/streaming/streaming_apply.h"
+#include "replica/apply/databases/unlogged_tables.h"
 #include "replica/resync/dead_files.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "replica/verify/check_worker.h"
@@ -87,11 +87,11 @@
 #include "tables/index_builder.h"
 #include "tables/pending_lists.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/foreign_tables.h"
-#include "transaction/capture/notifications.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/effects/notifications.h"
+#include "transaction/capture/effects/xid_floor.h"
 #include "transaction/commit/log_order.h"
 #include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
@@ -115,9 +115,9 @@ static shmem_startup_hook_type previous_shmem_startup_hook = NULL;
 
 static const SharedArea *const shared_areas[] = {
 	&proposal_queue_area,
-	&waiting_line_area,
-	&ahead_area,
-	&database_turn_area,
+	&wait_queue_area,
+	&streaming_area,
+	&database_tasks_area,
 	&database_positions_area,
 	&open_requests_area,
 	&bulk_flow_area,
@@ -128,11 +128,11 @@ static const SharedArea *const shared_areas[] = {
 	&published_state_area,
 	&current_entry_area,
 	&conflicts_area,
-	&office_area,
+	&leader_term_area,
 	&former_member_area,
 	&sequence_reserves_area,
 	&service_changes_area,
-	&keeper_area,
+	&services_worker_area,
 	&expiry_area,
 	&messages_area,
 	&subscriptions_area,
@@ -153,7 +153,7 @@ static const SharedArea *const shared_areas[] = {
 	&builder_queue_area,
 	&pending_lists_area,
 	&view_changes_area,
-	&number_shares_area,
+	&interleaving_area,
 	&resync_state_area,
 	&failover_watch_area,
 	&node_problems_area,
@@ -276,9 +276,9 @@ _PG_init(void)
 	read_wait_before_snapshot = log_order_before_snapshot;
 	token_promise_on_use = services_note_use;
 	service_changes_on_locks = expiry_note_change;
-	worker_slots_count_streams = ahead_count;
-	worker_slots_evict_stream = ahead_evict_idle;
-	known_nodes_list_streams = ahead_list_streams;
+	worker_slots_count_streams = streaming_count;
+	worker_slots_evict_stream = streaming_evict_idle;
+	known_nodes_list_streams = streaming_list_streams;
 	idle_abort_init();
 	writer_init();
 	recovery_functions_init();

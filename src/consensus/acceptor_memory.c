@@ -29,11 +29,11 @@
 #include "consensus/published_state.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/database_positions.h"
-#include "ipc/node_problems.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/positions/database_positions.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
+#include "ipc/status/node_problems.h"
 
 #define NOTE_INTERVAL_MS 1000	/* the marks in the journal are at most this much older than those in memory */
 #define SILENT_WAIT_MS 1000		/* only a longer wait for the peers is worth a word in the status */

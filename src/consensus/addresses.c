@@ -20,7 +20,7 @@
 
 #include "base/node/moved_address.h"
 #include "consensus/worker_internal.h"
-#include "ipc/proposal_queue.h"
+#include "ipc/proposals/proposal_queue.h"
 
 static MovedAddress moved[QUORUM_MAX_MOVED];
 static int	moved_count = 0;

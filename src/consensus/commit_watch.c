@@ -4,7 +4,7 @@
  *
  * stall_rule.c decides.  This file gives it the facts and runs its probes.  A probe needs what a
  * client's commit needs: a transaction ID and the WAL (wal_probe.c), the journal (syncing.c), and its
- * turn in commit order.  It adds nothing to the log, so older members need not know of it.
+ * place in commit order.  It adds nothing to the log, so older members need not know of it.
  *
  * Process: consensus worker, which only watches: the compactor and the journal's thread wait for the
  * disks.  If this worker itself hangs on a disk, its heartbeats stop and the others hold an election.
@@ -17,9 +17,9 @@
 #include "consensus/stall_rule.h"
 #include "consensus/wal_probe.h"
 #include "consensus/worker_internal.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_verdict.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_readiness.h"
 
 /* Unlike a sync, one entry can rightly take long, so commit order gets this many timeouts more. */
 #define COMMIT_ORDER_TIMEOUTS 3

@@ -3,7 +3,7 @@
  *	  The worker "quorum compactor": makes the log state, so that the log before it can go.
  *
  * One per instance, without a database connection.  It sleeps until the consensus worker finds that the journal has grown enough since the last
- * state, but for a moment now and then, when it saves the clock of leases (ipc/lease_clock.h).  Must never hold up the consensus worker, nor let a state
+ * state, but for a moment now and then, when it saves the clock of leases (ipc/services/lease_clock.h).  Must never hold up the consensus worker, nor let a state
  * become durable that is ahead of the tables after a crash.
  *
  * Invariants
@@ -41,10 +41,10 @@
 #include "consensus/log_state_store.h"
 #include "consensus/self_check.h"
 #include "consensus/wal_probe.h"
-#include "ipc/lease_clock.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/services/lease_clock.h"
 #include "log/entries/chosen_log.h"
 
 #define TEMPORARY_PATH LOG_STATE_PATH ".tmp"

@@ -37,17 +37,17 @@
 #include "consensus/published_state.h"
 #include "consensus/reports.h"
 #include "consensus/successors.h"
-#include "consensus/thrift_trial.h"
+#include "consensus/thrifty_trial.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/given_up.h"
-#include "ipc/lease_clock.h"
-#include "ipc/node_problems.h"
-#include "ipc/open_requests.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_round.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/abandoned_commits.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
+#include "ipc/services/lease_clock.h"
+#include "ipc/status/node_problems.h"
 
 #define STATUS_INTERVAL_MS 50		/* status in shared memory is at most this old */
 #define APPLY_DELAY_MS 25			/* entries that nobody here waits for are gathered this long, or this many, for one local transaction */
@@ -224,7 +224,7 @@ begin_read_round(void)
 static void
 choose_whom_to_ask(void)
 {
-	static ThriftTrial trial;
+	static ThriftyTrial trial;
 	uint64		commits;
 	uint64		waited_us;
 	bool		asks_quorum_first = false;
@@ -232,7 +232,7 @@ choose_whom_to_ask(void)
 	if (worker.leads && worker.config.writes == WRITES_LEADER)
 	{
 		proposal_waits(&commits, &waited_us);
-		asks_quorum_first = thrift_trial_run(&trial, monotonic_us(), commits, waited_us);
+		asks_quorum_first = thrifty_trial_run(&trial, monotonic_us(), commits, waited_us);
 	}
 	paxos_set_spare_delay(worker.core, asks_quorum_first ? SPARE_DELAY_MS : 0);
 }
@@ -242,7 +242,7 @@ flush(void)
 {
 	PaxosEvent	event;
 
-	links_tell_traffic();
+	links_report_traffic();
 	choose_whom_to_ask();
 	paxos_set_awaited(worker.core, published_state_awaited_slot());
 	event = worker_event(PAXOS_EVENT_FLUSH);
@@ -279,7 +279,7 @@ publish(const PaxosStatus *status)
 	static uint32 last_leader_id = 0;
 	static bool last_has_quorum = false;
 	static bool last_hears_leader = false;
-	bool		hears_leader = successors_hear_leader(status);
+	bool		hears_leader = successors_note_leader(status);
 	bool		holds_back;
 	uint64		now_ms = worker_now_ms();
 
@@ -408,7 +408,7 @@ one_turn(void)
 	{
 		PaxosEvent	tick;
 
-		links_tell_traffic();
+		links_report_traffic();
 		tick = worker_event(PAXOS_EVENT_TICK);
 		worker_step(&tick);
 	}
@@ -424,18 +424,18 @@ one_turn(void)
 	if (ShutdownRequestPending)
 		handover_before_exit(&status);
 	worker.apply_is_urgent |= status.outstanding_proposals > 0;
-	given_up_settle(status.oldest_proposal);
+	abandoned_commits_settle(status.oldest_proposal);
 	members_note_acceptance(&status);
 	may_write = members_may_write(&status);
 	pg_atomic_write_u32(&QuorumShmem->may_write, may_write ? 1 : 0);
 	lease_clock_run(may_write);
 	read_round_note_quorum(status.has_quorum && pg_atomic_read_u32(&QuorumShmem->removed) == 0);
-	office_run(&status);
+	leader_term_run(&status);
 	proposing_run(&status, may_write);
 	begin_read_round();
 	memory_note_peers(&status);
 	memory_write_note();
-	syncing_at_once(&status);
+	syncing_inline(&status);
 	flush();
 	syncing_begin();
 	wake_apply_worker();
@@ -450,7 +450,7 @@ static void
 at_exit(int code, Datum argument)
 {
 	published_state_withdraw();
-	office_end();
+	leader_term_end();
 	commit_watch_end();
 	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, 0);
 	pg_atomic_write_u32(&QuorumShmem->may_write, 0);
@@ -528,7 +528,7 @@ start(void)
 	paxos_set_incarnation(worker.core, worker.incarnation);
 	paxos_start(worker.core, worker_now_ms(), pg_prng_uint64(&pg_global_prng_state), &effects);
 	carry_out(&effects);
-	links_tell_those_down();
+	links_report_down();
 	if (pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 		shmem_set_last_error(REMOVED_ERROR);
 	else if (QuorumShmem->consensus_failed_at == 0)

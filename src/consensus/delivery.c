@@ -16,11 +16,11 @@
 #include "consensus/transport/transport.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
-#include "ipc/bulk_flow.h"
-#include "ipc/database_positions.h"
-#include "ipc/open_requests.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/flow/bulk_flow.h"
+#include "ipc/positions/database_positions.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/token_memory.h"
 #include "log/entries/writeset.h"
@@ -123,7 +123,7 @@ delivery_last(void)
 PaxosSlot
 delivery_state_index(void)
 {
-	uint64		first_piece = piece_groups_first_index(get_certifier()->pieces);
+	uint64		first_piece = chunk_groups_first_index(get_certifier()->pieces);
 
 	return first_piece != 0 ? first_piece - 1 : last_delivered;
 }
@@ -156,8 +156,8 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	memset(item, 0, sizeof(LogItem));
 	item->verdict = verdict_of(chosen, verdict);
 	if (item->verdict == LOG_VERDICT_APPLY)
-		office_note_entry(get_certifier(), chosen->slot, value->id);
-	office_note_serial_order(get_certifier(), chosen->slot);
+		leader_term_note_entry(get_certifier(), chosen->slot, value->id);
+	leader_term_note_serial_order(get_certifier(), chosen->slot);
 	item->reason = (uint8) verdict->reason;
 	item->conflict_index = verdict->conflict_index;
 	item->value_kind = (uint8) value->kind;

@@ -4,7 +4,7 @@
  */
 #include "consensus/flow_rule.h"
 
-#include "ipc/flow_queue.h"
+#include "ipc/flow/flow_queue.h"
 
 #define SHORTEST_INTERVAL_MS 150	/* replicas gather entries for up to 100 ms, so less shows nothing */
 #define CALM_REPORTS 8			/* after so many, a replica's speed is forgotten */
@@ -118,7 +118,7 @@ take_sample(FlowReplica *replica, const FlowLog *log, const FlowReport *report)
 static void
 note_calm(FlowReplica *replica, const FlowReport *report)
 {
-	replica->grace_ends_ms = report->said_ms + FLOW_STANDSTILL_MS;
+	replica->grace_ends_ms = report->said_ms + FLOW_NO_PROGRESS_MS;
 	if (replica->speed == 0 || ++replica->calm_reports >= CALM_REPORTS)
 		forget_speed(replica);
 	replica->speed *= replica->calm_reports <= 2 ? GROWTH : 2;
@@ -152,7 +152,7 @@ note_batch(BatchSpeed *batch, const FlowReport *report, bool is_same_batch)
 	}
 	if (!is_same_batch || report->batch_work > batch->most_work)
 		batch->most_work = report->batch_work;
-	if (report->said_ms - batch->measured_ms >= FLOW_STANDSTILL_MS)
+	if (report->said_ms - batch->measured_ms >= FLOW_NO_PROGRESS_MS)
 		batch->speed = 0;
 }
 
@@ -191,7 +191,7 @@ flow_replica_note(FlowReplica *replica, const FlowLog *log, const FlowReport *re
 	replica->was_blocked |= report->is_blocked;
 	if (!is_behind)
 		note_calm(replica, report);
-	else if (report->said_ms - replica->moved_ms >= FLOW_STANDSTILL_MS)
+	else if (report->said_ms - replica->moved_ms >= FLOW_NO_PROGRESS_MS)
 		forget_speed(replica);
 	else if (has_moved)
 		take_sample(replica, log, report);

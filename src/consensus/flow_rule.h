@@ -15,7 +15,7 @@
  * A replica that does not move at all sets no rate.  It waits for a lock, runs long DDL or retries
  * an entry, and slower writes would not help it.
  *
- * Amounts of log are costs, as in ipc/flow_queue.h.
+ * Amounts of log are costs, as in ipc/flow/flow_queue.h.
  *
  * Pure: no PostgreSQL, no clock, no globals.  Process: consensus worker, tests.
  */
@@ -27,7 +27,7 @@
 
 #define FLOW_MARKS 1024
 #define FLOW_SAMPLES 5
-#define FLOW_STANDSTILL_MS 3000
+#define FLOW_NO_PROGRESS_MS 3000
 
 typedef struct FlowMark
 {
@@ -56,11 +56,11 @@ typedef struct FlowReport
 {
 	int64_t		said_ms;		/* by the replica's clock */
 	uint64_t	applied_index;
-	uint64_t	streamed_index; /* open transactions are applied up to this piece; 0: there are none */
+	uint64_t	streamed_index; /* open transactions are applied up to this chunk; 0: there are none */
 	int64_t		lag_ms;			/* age of the oldest entry that it lacks, less the round trip */
 	int64_t		round_trip_ms;
 	bool		is_blocked;		/* apply waits for a lock or runs DDL: no measure of its speed */
-	uint64_t	batch_work;		/* these two: BatchProgress in ipc/flow_control.h */
+	uint64_t	batch_work;		/* these two: BatchProgress in ipc/flow/flow_control.h */
 	uint64_t	entry_bytes;
 } FlowReport;
 
@@ -117,7 +117,7 @@ extern bool flow_rule_streams_lag(const FlowReplica *const *replicas, int count,
 								  uint64_t last_streamed_index);
 
 /*
- * How far the best replica has applied the log, including the pieces of open transactions.
+ * How far the best replica has applied the log, including the chunks of open transactions.
  * UINT64_MAX: there is no replica to wait for.  *position is set to that replica's.
  */
 extern uint64_t flow_rule_best_index(const FlowReplica *const *replicas, int count, int max_lag_ms,

@@ -34,7 +34,7 @@
 #include "base/util/wait_events.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/office.h"
+#include "ipc/proposals/leader_term.h"
 
 #define CLAIM_PATIENCE_MS 10000	/* an election, and to be taught what is chosen, take less */
 
@@ -178,7 +178,7 @@ generation_carry_out_request(void)
 	why_not = state == GENERATION_FILE_VALID ? why_not_forced(&generation) : "the request cannot be read";
 	if (why_not == NULL)
 	{
-		office_unmark_sessions();
+		leader_term_unmark_sessions();
 		carry_out_request(&generation);
 	}
 	else if (generation_compare(&worker.config.generation, &generation) != GENERATION_SAME)

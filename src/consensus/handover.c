@@ -21,9 +21,9 @@
 #include "consensus/reports.h"
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
-#include "ipc/config_digest.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_verdict.h"
+#include "ipc/status/config_digest.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_readiness.h"
 
 #define FIRST_PATIENCE_MS 5000
 #define LONGEST_PATIENCE_MS (10 * 60 * 1000)
@@ -80,7 +80,7 @@ preferred_leader(const PaxosStatus *status)
 		if (!peer->is_voter || member == NULL || member->is_witness || !peer->link_up || peer->delivered_slot + CAUGHT_UP_ENTRIES < status->chosen_slot ||
 			!known_nodes_find(peer->node_id, &node) || !known_node_is_fresh(&node) || node.report.trouble != TROUBLE_NONE ||
 			node.report.applied_index + CAUGHT_UP_ENTRIES < node.report.chosen_index || reports_lag_of(&node) >= CAUGHT_UP_MS ||
-			node.own_priority <= priority || node_verdict(&node.report).obstacle != NULL ||
+			node.own_priority <= priority || node_readiness(&node.report).obstacle != NULL ||
 			may_have_more_problems(&node.report, &problems))
 			continue;
 		preferred = peer->node_id;

@@ -24,9 +24,9 @@
 #include "consensus/holding.h"
 #include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
-#include "ipc/known_nodes.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
 #include "log/entries/chosen_log.h"
 
 #define MEMBER_HOLD_US USECS_PER_DAY

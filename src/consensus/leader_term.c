@@ -1,16 +1,16 @@
 /*
- * office.c
- *	  Begins and ends this node's leader term as the primary (ipc/office.h).
+ * leader_term.c
+ *	  Begins and ends this node's leader term as the primary (ipc/proposals/leader_term.h).
  *
  * Process: consensus worker.
  *
- * A term ("office") is identified by its first entry ("opening"), not by a ballot.  A node that is
+ * A term is identified by its first entry, not by a ballot.  A node that is
  * elected again before any other has opened a term just continues its own.  A node that has not led
  * with a quorum for two election timeouts terminates its sessions even if it knows of no new
  * primary, since they could do no work.
  *
  * Invariants
- *	 1. held_index is set only to an opening that this process proposed, that is the last one
+ *	 1. held_index is set only to a first entry that this process proposed, that is the last one
  *		delivered and is applied here, while this node leads a ballot whose adopted entries all
  *		precede it.
  *	 2. A term that has ended (held_index went back to 0) is never resumed.
@@ -27,20 +27,20 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "consensus/worker_internal.h"
-#include "ipc/office.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 
 #define LOST_AFTER_ELECTIONS 2
 #define LOST_AFTER_MS 4000			/* the minimum, so that a brief overload ends no sessions */
 #define SCAN_INTERVAL_MS 1000	/* to catch sessions that began during the last scan */
 
-static uint64 asked_sequence = 0;	/* of the opening being proposed, or 0 */
+static uint64 asked_sequence = 0;	/* of the first entry being proposed, or 0 */
 static PaxosBallot asked_ballot = {0};
-static uint64 own_opening = 0;		/* this process's last delivered opening */
+static uint64 own_first_entry = 0;	/* the latest delivered one of this process */
 static uint64 last_held = 0;
-static uint32 opened_by = 0;		/* origin of the last opening; 0 if unknown */
+static uint32 opened_by = 0;		/* origin of the latest term; 0 if unknown */
 static uint64 led_until_ms = 0;		/* when this node last led with a quorum */
 static bool has_sessions = false;	/* this node's term may have unmarked sessions */
 
@@ -50,18 +50,18 @@ static bool has_marked = true;
 /* ---- delivered entries ---- */
 
 void
-office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id)
+leader_term_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id)
 {
-	if (certifier_last_index(certifier, OFFICE_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE) != index)
+	if (certifier_last_index(certifier, LEADER_TERM_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE) != index)
 		return;
 	opened_by = id.origin;
 	if (!worker.restoring && id.origin == worker.journal_identity.node_id &&
 		id.incarnation == worker.incarnation && id.sequence == asked_sequence)
 	{
-		own_opening = index;
+		own_first_entry = index;
 		asked_sequence = 0;
 	}
-	pg_atomic_write_u64(&OfficeShmem->opened_index, index);
+	pg_atomic_write_u64(&LeaderTermShmem->opened_index, index);
 }
 
 static bool
@@ -70,31 +70,31 @@ has_written(const Certifier *certifier, uint64 index, uint64 key)
 	return certifier_last_index(certifier, key, CERTIFIER_TABLE_ROW_EXCLUSIVE) == index;
 }
 
-/* See transaction/capture/serializable.c.  Backends learn of the entry only after this. */
+/* See transaction/capture/keys/serializable.c.  Backends learn of the entry only after this. */
 void
-office_note_serial_order(const Certifier *certifier, uint64 index)
+leader_term_note_serial_order(const Certifier *certifier, uint64 index)
 {
 	static uint64 previous_index = 0;
 
 	/* After a restart or a log snapshot, nothing is known about the entries in between. */
 	if (index != previous_index + 1)
 	{
-		pg_atomic_write_u64(&OfficeShmem->ordered_since, 0);
-		pg_atomic_write_u64(&OfficeShmem->ssi_since, 0);
+		pg_atomic_write_u64(&LeaderTermShmem->ordered_since, 0);
+		pg_atomic_write_u64(&LeaderTermShmem->ssi_since, 0);
 	}
 	previous_index = index;
 
 	if (has_written(certifier, index, CERTIFIER_LOG_ORDER_KEY))
 	{
-		pg_atomic_write_u64(&OfficeShmem->order_requested_ms, office_now_ms());
-		pg_atomic_write_u64(&OfficeShmem->ssi_since, 0);
-		if (pg_atomic_read_u64(&OfficeShmem->ordered_since) == 0)
-			pg_atomic_write_u64(&OfficeShmem->ordered_since, index);
+		pg_atomic_write_u64(&LeaderTermShmem->order_requested_ms, leader_term_now_ms());
+		pg_atomic_write_u64(&LeaderTermShmem->ssi_since, 0);
+		if (pg_atomic_read_u64(&LeaderTermShmem->ordered_since) == 0)
+			pg_atomic_write_u64(&LeaderTermShmem->ordered_since, index);
 	}
-	else if (has_written(certifier, index, OFFICE_KEY) || has_written(certifier, index, CERTIFIER_RESUME_SSI_KEY))
+	else if (has_written(certifier, index, LEADER_TERM_KEY) || has_written(certifier, index, CERTIFIER_RESUME_SSI_KEY))
 	{
-		pg_atomic_write_u64(&OfficeShmem->ordered_since, 0);
-		pg_atomic_write_u64(&OfficeShmem->ssi_since, index);
+		pg_atomic_write_u64(&LeaderTermShmem->ordered_since, 0);
+		pg_atomic_write_u64(&LeaderTermShmem->ssi_since, index);
 	}
 }
 
@@ -106,7 +106,7 @@ mark_writers(void)
 {
 	for (int i = 0; i <= MaxBackends; i++)
 	{
-		OfficeSession *session = &OfficeShmem->sessions[i];
+		TermSession *session = &LeaderTermShmem->sessions[i];
 		uint32		pid = pg_atomic_read_u32(&session->pid);
 
 		if (pid != 0 && pg_atomic_read_u32(&session->may_write) != 0)
@@ -125,7 +125,7 @@ end_marked_writers(void)
 	has_marked = false;
 	for (int i = 0; i <= MaxBackends; i++)
 	{
-		OfficeSession *session = &OfficeShmem->sessions[i];
+		TermSession *session = &LeaderTermShmem->sessions[i];
 		uint32		pid = pg_atomic_read_u32(&session->outdated_pid);
 
 		if (pid == 0)
@@ -135,8 +135,8 @@ end_marked_writers(void)
 		else
 		{
 			has_marked = true;
-			if (pg_atomic_read_u32(&session->in_gate) == 0)
-				office_end_session(session, (int) pid);
+			if (pg_atomic_read_u32(&session->in_precommit) == 0)
+				leader_term_end_session(session, (int) pid);
 		}
 	}
 }
@@ -147,11 +147,11 @@ end_if_reader(int pid)
 {
 	for (int i = 0; i <= MaxBackends; i++)
 	{
-		OfficeSession *session = &OfficeShmem->sessions[i];
+		TermSession *session = &LeaderTermShmem->sessions[i];
 
 		if ((int) pg_atomic_read_u32(&session->pid) != pid || pg_atomic_read_u32(&session->may_write) != 0)
 			continue;
-		if (pg_atomic_read_u32(&session->in_gate) == 0)
+		if (pg_atomic_read_u32(&session->in_precommit) == 0)
 			(void) kill(pid, SIGTERM);
 		else
 		{
@@ -188,14 +188,14 @@ is_same_ballot(PaxosBallot a, PaxosBallot b)
 }
 
 static void
-propose_opening(const PaxosStatus *status)
+propose_first_entry(const PaxosStatus *status)
 {
 	StringInfoData payload;
 	uint64		sequence = proposal_next_sequence();
 
 	initStringInfo(&payload);
 	writeset_begin(&payload);
-	writeset_put_certified_key(&payload, OFFICE_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0);
+	writeset_put_certified_key(&payload, LEADER_TERM_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0);
 	writeset_finish(&payload, status->delivered_slot, 0, 0, 1, 0);
 	asked_sequence = sequence;
 	asked_ballot = status->ballot;
@@ -205,39 +205,39 @@ propose_opening(const PaxosStatus *status)
 }
 
 static void
-take_office(void)
+begin_term(void)
 {
 	end_readers_with_locks();
-	last_held = own_opening;
+	last_held = own_first_entry;
 	has_sessions = true;
-	pg_atomic_write_u64(&OfficeShmem->held_index, own_opening);
-	ereport(LOG, (errmsg("this node is now the primary, as of log index %llu", (unsigned long long) own_opening)));
+	pg_atomic_write_u64(&LeaderTermShmem->held_index, own_first_entry);
+	ereport(LOG, (errmsg("this node is now the primary, as of log index %llu", (unsigned long long) own_first_entry)));
 }
 
 /* Takes the next step toward a new term.  Returns its index once this node holds it. */
 static uint64
-open_office(const PaxosStatus *status, uint64 opened)
+open_term(const PaxosStatus *status, uint64 opened)
 {
-	if (own_opening > last_held && own_opening == opened)
+	if (own_first_entry > last_held && own_first_entry == opened)
 	{
-		if (own_opening > status->adopted_slot && turn_applied_index() >= own_opening)
-			take_office();
-		else if (own_opening <= status->adopted_slot)
-			own_opening = 0;	/* from an earlier ballot: adopted entries follow it */
+		if (own_first_entry > status->adopted_slot && turn_applied_index() >= own_first_entry)
+			begin_term();
+		else if (own_first_entry <= status->adopted_slot)
+			own_first_entry = 0;	/* from an earlier ballot: adopted entries follow it */
 	}
 	else if (asked_sequence == 0 || !is_same_ballot(asked_ballot, status->ballot))
-		propose_opening(status);
-	return pg_atomic_read_u64(&OfficeShmem->held_index);
+		propose_first_entry(status);
+	return pg_atomic_read_u64(&LeaderTermShmem->held_index);
 }
 
 static void
-lose_office(bool has_one_writer)
+lose_term(bool is_single_primary)
 {
 	has_sessions = false;
-	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
-	pg_memory_barrier();		/* before reading the sessions' in_gate flags */
+	pg_atomic_write_u64(&LeaderTermShmem->held_index, NO_LEADER_TERM);
+	pg_memory_barrier();		/* before reading the sessions' in_precommit flags */
 	ereport(LOG,
-			(has_one_writer ? errmsg("this node is no longer the primary: terminating its sessions")
+			(is_single_primary ? errmsg("this node is no longer the primary: terminating its sessions")
 			 : errmsg("the cluster is now in multi-primary mode")));
 }
 
@@ -256,23 +256,23 @@ publish_startup(bool awaits_first_quorum)
 {
 	uint32		value = awaits_first_quorum ? 1 : 0;
 
-	if (pg_atomic_read_u32(&OfficeShmem->awaits_first_quorum) == value)
+	if (pg_atomic_read_u32(&LeaderTermShmem->awaits_first_quorum) == value)
 		return;
 	pg_write_barrier();			/* QuorumShmem->may_write must be visible first */
-	pg_atomic_write_u32(&OfficeShmem->awaits_first_quorum, value);
-	ConditionVariableBroadcast(&OfficeShmem->changed);
+	pg_atomic_write_u32(&LeaderTermShmem->awaits_first_quorum, value);
+	ConditionVariableBroadcast(&LeaderTermShmem->changed);
 }
 
 static void
 publish(uint32 writes, bool is_settled, bool was_overdue)
 {
-	bool		has_changed = pg_atomic_exchange_u32(&OfficeShmem->writes, writes) != writes;
+	bool		has_changed = pg_atomic_exchange_u32(&LeaderTermShmem->writes, writes) != writes;
 
 	if (has_changed)
 		shmem_wake_checker();	/* it records the mode for backups */
-	has_changed |= pg_atomic_exchange_u32(&OfficeShmem->is_settled, is_settled ? 1 : 0) != (is_settled ? 1 : 0);
+	has_changed |= pg_atomic_exchange_u32(&LeaderTermShmem->is_settled, is_settled ? 1 : 0) != (is_settled ? 1 : 0);
 	if (has_changed || was_overdue)
-		ConditionVariableBroadcast(&OfficeShmem->changed);
+		ConditionVariableBroadcast(&LeaderTermShmem->changed);
 }
 
 static uint64
@@ -286,14 +286,14 @@ longest_absence_ms(void)
  * another node is the primary.
  */
 static void
-mark_remaining_writers(bool has_lost_office, uint64 opened)
+mark_remaining_writers(bool has_lost_term, uint64 opened)
 {
 	static uint64 marked_for = 0;
 	static uint64 next_scan_ms = 0;
 	bool		is_others = opened != 0 && opened_by != worker.journal_identity.node_id;
-	uint64		now_ms = office_now_ms();
+	uint64		now_ms = leader_term_now_ms();
 
-	if (!has_lost_office && !(is_others && (opened != marked_for || now_ms >= next_scan_ms)))
+	if (!has_lost_term && !(is_others && (opened != marked_for || now_ms >= next_scan_ms)))
 		return;
 	mark_writers();
 	has_sessions = false;
@@ -302,22 +302,22 @@ mark_remaining_writers(bool has_lost_office, uint64 opened)
 }
 
 void
-office_run(const PaxosStatus *status)
+leader_term_run(const PaxosStatus *status)
 {
-	uint64		now_ms = office_now_ms();
-	uint64		held = pg_atomic_read_u64(&OfficeShmem->held_index);
-	uint64		opened = pg_atomic_read_u64(&OfficeShmem->opened_index);
-	bool		has_one_writer = worker.config.writes == WRITES_LEADER;
+	uint64		now_ms = leader_term_now_ms();
+	uint64		held = pg_atomic_read_u64(&LeaderTermShmem->held_index);
+	uint64		opened = pg_atomic_read_u64(&LeaderTermShmem->opened_index);
+	bool		is_single_primary = worker.config.writes == WRITES_LEADER;
 	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
-	bool		leads = has_one_writer && status->role == PAXOS_LEADER && !is_removed;
-	bool		was_overdue = held != OFFICE_NONE && now_ms > pg_atomic_read_u64(&OfficeShmem->valid_until_ms);
+	bool		leads = is_single_primary && status->role == PAXOS_LEADER && !is_removed;
+	bool		was_overdue = held != NO_LEADER_TERM && now_ms > pg_atomic_read_u64(&LeaderTermShmem->valid_until_ms);
 	bool		is_replaced = commit_watch_is_stalled() && status->role != PAXOS_LEADER && status->leader_id != 0;
 	bool		is_lost;
 
 	if (leads && status->has_quorum)
 	{
 		led_until_ms = now_ms;
-		pg_atomic_write_u64(&OfficeShmem->valid_until_ms, now_ms + (uint64) quorum_election_timeout_ms / 2);
+		pg_atomic_write_u64(&LeaderTermShmem->valid_until_ms, now_ms + (uint64) quorum_election_timeout_ms / 2);
 	}
 
 	/*
@@ -325,23 +325,23 @@ office_run(const PaxosStatus *status)
 	 * no next term comes, so the timeout applies to them too.  A removed node never sees the next term,
 	 * and a stalled one may not, because delivery needs its journal.
 	 */
-	is_lost = (held != OFFICE_NONE && opened != held) ||
-		(has_sessions && (!has_one_writer || is_removed || is_replaced || now_ms - led_until_ms > longest_absence_ms()));
+	is_lost = (held != NO_LEADER_TERM && opened != held) ||
+		(has_sessions && (!is_single_primary || is_removed || is_replaced || now_ms - led_until_ms > longest_absence_ms()));
 	if (is_lost)
 	{
-		lose_office(has_one_writer);
-		held = OFFICE_NONE;
+		lose_term(is_single_primary);
+		held = NO_LEADER_TERM;
 	}
-	if (leads && held == OFFICE_NONE && members_accept_proposals(status))
-		held = open_office(status, opened);
+	if (leads && held == NO_LEADER_TERM && members_accept_proposals(status))
+		held = open_term(status, opened);
 	publish_startup(members_await_first_quorum(status));
 	publish(worker.config.writes,
 			status->has_quorum &&
-			(status->role == PAXOS_LEADER ? held != OFFICE_NONE : leader_is_linked(status)),
+			(status->role == PAXOS_LEADER ? held != NO_LEADER_TERM : leader_is_linked(status)),
 			was_overdue && leads && status->has_quorum);
 
 	/* This follows publish(), because a session's last message depends on the write mode. */
-	if (has_one_writer && held == OFFICE_NONE)
+	if (is_single_primary && held == NO_LEADER_TERM)
 		mark_remaining_writers(is_lost, opened);
 	if (has_marked)
 		end_marked_writers();
@@ -352,10 +352,10 @@ office_run(const PaxosStatus *status)
  * be lost.  Sessions stay marked for the next worker.
  */
 void
-office_end(void)
+leader_term_end(void)
 {
-	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
-	pg_atomic_write_u32(&OfficeShmem->is_settled, 0);
-	pg_atomic_write_u32(&OfficeShmem->awaits_first_quorum, 0);
-	ConditionVariableBroadcast(&OfficeShmem->changed);
+	pg_atomic_write_u64(&LeaderTermShmem->held_index, NO_LEADER_TERM);
+	pg_atomic_write_u32(&LeaderTermShmem->is_settled, 0);
+	pg_atomic_write_u32(&LeaderTermShmem->awaits_first_quorum, 0);
+	ConditionVariableBroadcast(&LeaderTermShmem->changed);
 }

@@ -14,7 +14,7 @@
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/node_report.h"
+#include "ipc/status/node_report.h"
 
 /* Larger frames occur only for entries from before their size was limited. */
 #define FRAME_KEPT_BYTES (4 * 1024 * 1024)
@@ -58,7 +58,7 @@ shrink_frame_buffer(void)
 
 /* Reports slow links to the core, so that it does not resend messages that are still queued. */
 void
-links_tell_traffic(void)
+links_report_traffic(void)
 {
 	for (int i = 0; i < worker.config.member_count; i++)
 	{
@@ -160,7 +160,7 @@ on_left_behind(void *context, uint32 node_id, const char *generation)
 }
 
 static void
-tell_link(uint32 node_id, bool up)
+report_link(uint32 node_id, bool up)
 {
 	PaxosEvent	event = worker_event(PAXOS_EVENT_LINK);
 
@@ -174,19 +174,19 @@ on_link(void *context, uint32 node_id, bool up)
 {
 	memory_note_link(node_id, up);
 	if (worker.started)
-		tell_link(node_id, up);
+		report_link(node_id, up);
 }
 
 /* Reports the links that are down, since the core assumes at first that all are up. */
 void
-links_tell_those_down(void)
+links_report_down(void)
 {
 	for (int i = 0; i < worker.config.member_count; i++)
 	{
 		uint32		node_id = worker.config.members[i].node_id;
 
 		if (node_id != worker.journal_identity.node_id && !memory_link_is_up(node_id))
-			tell_link(node_id, false);
+			report_link(node_id, false);
 	}
 }
 

@@ -16,7 +16,7 @@
 #include "base/util/compat.h"
 #include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
-#include "ipc/known_nodes.h"
+#include "ipc/status/known_nodes.h"
 
 #define MB ((uint64) 1024 * 1024)
 

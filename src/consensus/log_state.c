@@ -15,7 +15,7 @@
  * From log format 3 on (version 2 of the file) behind that stand
  *
  *	 uses of tables (log/entries/table_uses.h): u64 floor, u32 count, and per table, in the order of their places, u64 table, u64 user, u64 last index, u64 other index
- *	 groups of pieces (log/entries/piece_groups.h): u64 place, u32 count, and per group u32 origin, u64 incarnation, u64 number, u32 pieces, u64 first index,
+ *	 groups of pieces (log/entries/chunk_groups.h): u64 place, u32 count, and per group u32 origin, u64 incarnation, u64 number, u32 pieces, u64 first index,
  *	 u64 newest index, u64 newest place
  *
  * Invariants of a decoded state
@@ -173,18 +173,18 @@ write_uses(Writer *writer, const TableUses *uses)
 }
 
 static void
-write_groups(Writer *writer, const PieceGroups *groups)
+write_groups(Writer *writer, const ChunkGroups *groups)
 {
 	write_number(writer, 8, groups->place);
 	write_number(writer, 4, groups->count);
 	for (uint32_t i = 0; i < groups->count; i++)
 	{
-		const PieceGroup *group = &groups->groups[i];
+		const ChunkGroup *group = &groups->groups[i];
 
 		write_number(writer, 4, group->id.origin);
 		write_number(writer, 8, group->id.incarnation);
 		write_number(writer, 8, group->id.number);
-		write_number(writer, 4, group->piece_count);
+		write_number(writer, 4, group->chunk_count);
 		write_number(writer, 8, group->first_index);
 		write_number(writer, 8, group->newest_index);
 		write_number(writer, 8, group->newest_place);
@@ -384,21 +384,21 @@ read_uses(Reader *reader, const LogState *state, TableUses *uses)
 }
 
 static void
-read_groups(Reader *reader, const LogState *state, PieceGroups *groups)
+read_groups(Reader *reader, const LogState *state, ChunkGroups *groups)
 {
 	uint32_t	count;
 
 	groups->place = read_number(reader, 8);
 	count = (uint32_t) read_number(reader, 4);
-	(void) check(reader, count <= PIECE_GROUPS_CAPACITY, "it has too many groups of chunks");
+	(void) check(reader, count <= CHUNK_GROUPS_CAPACITY, "it has too many groups of chunks");
 	for (uint32_t i = 0; i < count && reader->why == NULL; i++)
 	{
-		PieceGroup *group = &groups->groups[i];
+		ChunkGroup *group = &groups->groups[i];
 
 		group->id.origin = (uint32_t) read_number(reader, 4);
 		group->id.incarnation = read_number(reader, 8);
 		group->id.number = read_number(reader, 8);
-		group->piece_count = (uint32_t) read_number(reader, 4);
+		group->chunk_count = (uint32_t) read_number(reader, 4);
 		group->first_index = read_number(reader, 8);
 		group->newest_index = read_number(reader, 8);
 		group->newest_place = read_number(reader, 8);

@@ -21,8 +21,8 @@
 #include "consensus/core/base.h"
 #include "consensus/log_state_store.h"
 #include "consensus/verdict.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 
 PG_FUNCTION_INFO_V1(quorum_log_state);
 
@@ -269,7 +269,7 @@ make_for_tables(LogState *state, const NodeIdentity *identity, uint64 tables_ind
 	log_state_begin(state, CurrentMemoryContext);
 	load_before(state, identity, tables_index);
 	log_state_advance(state, tables_index);
-	first_piece = piece_groups_first_index(state->certifier.pieces);
+	first_piece = chunk_groups_first_index(state->certifier.pieces);
 	if (first_piece == 0)
 		return;
 	log_state_free(state);

@@ -30,13 +30,13 @@
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/known_nodes.h"
-#include "ipc/office.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_round.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
-#include "log/sequences/number_shares.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
+#include "ipc/status/known_nodes.h"
+#include "log/sequences/interleaving.h"
 
 #define LAST_RESORT_ELECTIONS 20	/* in so many election timeouts another node would have come forward */
 #define PATIENCE_ELECTIONS 4		/* long enough for a new leader to be elected */
@@ -233,7 +233,7 @@ members_propose_config(const MemberConfig *config, uint64 sequence)
 	paxos_status(worker.core, worker_now_ms(), &status);
 	if (status.config.slot != worker.config_slot)
 		return false;
-	if (complete.log_format >= LOG_FORMAT_NUMBER_SHARES)
+	if (complete.log_format >= LOG_FORMAT_INTERLEAVING)
 		member_config_assign_places(&complete);
 	holding_drop_finished(&complete, &status);
 	initStringInfo(&bytes);
@@ -639,12 +639,12 @@ publish_number_share(void)
 	const MemberConfigItem *self = member_config_find(&worker.config, worker.journal_identity.node_id);
 	int			highest_place = 1;
 
-	if (self == NULL || worker.config.log_format < LOG_FORMAT_NUMBER_SHARES)
+	if (self == NULL || worker.config.log_format < LOG_FORMAT_INTERLEAVING)
 		return;
 	for (int i = 0; i < worker.config.member_count; i++)
 		highest_place = Max(highest_place, worker.config.members[i].place);
 	oid_ranges_publish(self->place);
-	number_share_publish(worker.config.writes == WRITES_LEADER ? 1 : highest_place, worker.config.writes == WRITES_LEADER ? 1 : self->place);
+	interleaving_publish(worker.config.writes == WRITES_LEADER ? 1 : highest_place, worker.config.writes == WRITES_LEADER ? 1 : self->place);
 }
 
 void
@@ -734,9 +734,9 @@ members_forget_node(void)
 	read_round_reset();
 	shmem_forget_node();
 	check_job_forget();
-	number_shares_forget();
+	interleaving_forget();
 	snapshot_progress_forget();
 	known_nodes_forget();
 	rows_to_keep_forget();
-	office_forget();
+	leader_term_forget();
 }

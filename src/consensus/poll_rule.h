@@ -1,6 +1,6 @@
 /*
  * poll_rule.h
- *	  Decides when polling for a commit is worthwhile (ipc/polling.h).
+ *	  Decides when polling for a commit is worthwhile (ipc/proposals/polling.h).
  *
  * Polling pays while a few clients commit in quick succession: they all wait for the consensus
  * worker, and the CPUs would be idle.  A session polls too, but only if it is the only one

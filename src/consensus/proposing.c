@@ -22,13 +22,13 @@
 #include "consensus/poll_rule.h"
 #include "consensus/reports.h"
 #include "consensus/worker_internal.h"
-#include "ipc/polling.h"
-#include "ipc/proposal_queue.h"
+#include "ipc/proposals/polling.h"
+#include "ipc/proposals/proposal_queue.h"
 
-#define PROPOSALS_PER_TURN 512
+#define PROPOSALS_PER_ITERATION 512
 
 /* Exceeded by at most one proposal; limits how long the worker is silent while it journals them. */
-#define PROPOSED_BYTES_PER_TURN (1024 * 1024)
+#define PROPOSED_BYTES_PER_ITERATION (1024 * 1024)
 
 #define GATHER_US 1000			/* longest time to collect the next batch */
 #define CROWD 12				/* this many committing transactions wait for each other */
@@ -106,7 +106,7 @@ offer(const QueuedProposal *proposal)
  * requeued to wait for more.
  */
 static bool
-offer_at_once(const QueuedProposal *proposals, int count, bool has_room)
+offer_autonomous(const QueuedProposal *proposals, int count, bool has_room)
 {
 	/* The total includes these. */
 	bool		waits = count > 0 && proposal_count_at_once() > 2 * count;
@@ -138,9 +138,9 @@ note_batch(void)
 void
 proposing_run(const PaxosStatus *status, bool may_write)
 {
-	static QueuedProposal at_once[PROPOSALS_PER_TURN];
+	static QueuedProposal autonomous[PROPOSALS_PER_ITERATION];
 	QueuedProposal proposal;
-	int			at_once_count = 0;
+	int			autonomous_count = 0;
 	bool		has_room = true;
 	Size		bytes = 0;
 	bool		accepts = members_accept_proposals(status);
@@ -156,26 +156,26 @@ proposing_run(const PaxosStatus *status, bool may_write)
 	}
 	if (!accepts)
 	{
-		int			patience_ms = members_refuse_after_ms(status);
+		int			max_wait_ms = members_refuse_after_ms(status);
 
-		if (patience_ms > 0)
-			proposal_refuse_queued(patience_ms);
+		if (max_wait_ms > 0)
+			proposal_refuse_queued(max_wait_ms);
 		return;
 	}
 	if (must_gather(status))
 		return;
-	for (int i = 0; i < PROPOSALS_PER_TURN && has_room && bytes < PROPOSED_BYTES_PER_TURN &&
+	for (int i = 0; i < PROPOSALS_PER_ITERATION && has_room && bytes < PROPOSED_BYTES_PER_ITERATION &&
 		 proposal_take_queued(&proposal); i++)
 	{
 		bytes += proposal.length;
 		if (proposal.kind == PROPOSAL_AT_ONCE)
-			at_once[at_once_count++] = proposal;
+			autonomous[autonomous_count++] = proposal;
 		else
 			has_room = offer(&proposal);
 	}
 
 	/* At the byte limit, more proposals may be waiting for the next iteration. */
-	worker.gathers = offer_at_once(at_once, at_once_count, has_room) || bytes >= PROPOSED_BYTES_PER_TURN;
+	worker.gathers = offer_autonomous(autonomous, autonomous_count, has_room) || bytes >= PROPOSED_BYTES_PER_ITERATION;
 	if (bytes > 0)
 		note_batch();
 }

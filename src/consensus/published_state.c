@@ -26,8 +26,8 @@
 #include "consensus/published_state.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
-#include "ipc/node_report.h"
-#include "ipc/read_lease.h"
+#include "ipc/reads/read_lease.h"
+#include "ipc/status/node_report.h"
 
 typedef struct PublishedState
 {

@@ -1,6 +1,6 @@
 /*
  * reports.c
- *	  Exchanges status reports with the other nodes, for quorum.nodes (ipc/known_nodes.h).
+ *	  Exchanges status reports with the other nodes, for quorum.nodes (ipc/status/known_nodes.h).
  *
  * Each member is sent a report several times a second, and the process that reads the link there
  * replies with its own node's report.  This tests every link in both directions, even between
@@ -18,11 +18,11 @@
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
-#include "ipc/failover_watch.h"
-#include "ipc/known_nodes.h"
-#include "ipc/open_requests.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/failover_watch.h"
+#include "ipc/status/known_nodes.h"
 #include "log/entries/index_times.h"
 
 #define REPORTS_VERSION 5			/* first handshake version that understands reports */
@@ -141,7 +141,7 @@ ask_for_progress(uint64 now_ms)
 
 /* The leader's client waits until DDL is applied here.  A question that comes too soon costs it a round trip. */
 static void
-tell_of_applied_ddl(void)
+report_applied_ddl(void)
 {
 	static uint64 told_index = 0;
 	uint64		index = open_requests_last_commit_index();
@@ -166,7 +166,7 @@ reports_exchange(void)
 	uint64		now_ms = worker_now_ms();
 
 	ask_for_progress(now_ms);
-	tell_of_applied_ddl();
+	report_applied_ddl();
 	if (now_ms < next_round_ms)
 		return;
 	next_round_ms = now_ms + REPORT_INTERVAL_MS * Max(1, worker.config.member_count / FEW_MEMBERS);

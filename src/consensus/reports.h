@@ -9,7 +9,7 @@
 
 #include "base/node/shmem.h"
 #include "consensus/core/paxos.h"
-#include "ipc/known_nodes.h"
+#include "ipc/status/known_nodes.h"
 
 /* ---- consensus worker ---- */
 extern void reports_exchange(void); /* each iteration, before the links are flushed */

@@ -1,6 +1,6 @@
 /*
  * self_check.c
- *	  Notices that this node cannot write, or admits no client (ipc/node_problems.h).
+ *	  Notices that this node cannot write, or admits no client (ipc/status/node_problems.h).
  *
  * A commit probe (commit_watch.c) would pass in both cases, since it extends no table and needs no
  * login.  Both problems make a leader switch over, so each must be seen directly and several times in
@@ -28,13 +28,13 @@
 #include "base/util/wait.h"
 #include "consensus/self_check.h"
 #include "consensus/wal_probe.h"
-#include "ipc/config_digest.h"
-#include "ipc/node_problems.h"
+#include "ipc/status/config_digest.h"
+#include "ipc/status/node_problems.h"
 
 #define ROUND_MS 950			/* a little less than the compactor sleeps */
 
 #define FULL_BYTES (1024 * 1024)
-#define ROOMY_BYTES (16 * 1024 * 1024)	/* a full disk needs this much to count as cured */
+#define MIN_FREE_BYTES (16 * 1024 * 1024)	/* a full disk needs this much to count as cured */
 #define UNWRITABLE_ROUNDS 3
 #define TRIAL_BYTES (64 * 1024)
 #define TRIAL_FILE "pgsql_tmp.quorum_trial" /* backups and pg_checksums skip this prefix */
@@ -102,7 +102,7 @@ check_directory(const char *directory, bool was_unwritable, bool with_trial)
 	if (statvfs(directory, &disk) == 0 && disk.f_blocks > 0)
 	{
 		uint64		size = (uint64) disk.f_blocks * disk.f_frsize;
-		uint64		needed = Min(was_unwritable ? ROOMY_BYTES : FULL_BYTES, size / 10);
+		uint64		needed = Min(was_unwritable ? MIN_FREE_BYTES : FULL_BYTES, size / 10);
 
 		if ((disk.f_flag & ST_RDONLY) != 0)
 			return psprintf("the file system of %s is read-only", name);

@@ -10,7 +10,7 @@
 #include "postgres.h"
 
 #include "consensus/worker_internal.h"
-#include "ipc/proposal_queue.h"
+#include "ipc/proposals/proposal_queue.h"
 #include "log/entries/writeset.h"
 
 /*

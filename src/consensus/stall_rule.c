@@ -13,7 +13,7 @@
  * After a slow probe, a node is no successor for about as long as it takes to detect a stall.  When
  * a common cause ends, the role thus does not go to the node that happens to recover first.
  */
-#define DOUBT_MS 6000
+#define SUSPECT_MS 6000
 
 /* The balance may exceed the timeout, so that a crawling node stays stalled across its commits. */
 #define EXCESS_MS (3 * QUIET_MS / 2)
@@ -26,7 +26,7 @@ follow_probe(StallWatch *watch, const StallFacts *facts)
 	if (is_slow || facts->probe == PROBE_FAILED)
 	{
 		watch->prompt_probes = 0;
-		watch->doubted_until_ms = facts->now_ms + DOUBT_MS;
+		watch->suspect_until_ms = facts->now_ms + SUSPECT_MS;
 	}
 	if (facts->probe == PROBE_WAITING)
 		return;
@@ -81,9 +81,9 @@ stall_rule_step(StallWatch *watch, const StallFacts *facts)
 	update_balance(watch, facts, is_quiet && (watch->is_probing || watch->probe_has_failed));
 	watch->is_stalled = facts->timeout_ms > 0 && watch->stalled_ms >= facts->timeout_ms;
 	watch->is_proven = watch->prompt_probes == PROBES_TO_PROVE &&
-		facts->now_ms >= watch->doubted_until_ms;
+		facts->now_ms >= watch->suspect_until_ms;
 
-	/* A node in doubt probes on in any role, because only that can show that it has recovered. */
+	/* A node that may be stalled probes on in any role, because only that can show that it has recovered. */
 	if (facts->is_asked || watch->stalled_ms > 0 || watch->probe_has_failed)
 		is_due = since_probe_ms >= PROBE_PROMPT_MS;
 	else

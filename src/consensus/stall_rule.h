@@ -52,7 +52,7 @@ typedef struct StallWatch
 	bool		probe_has_failed;	/* the last one that ended */
 
 	int			prompt_probes;	/* in a row, since the node was asked */
-	int64_t		doubted_until_ms;
+	int64_t		suspect_until_ms;
 
 	/* The results of the last step. */
 	bool		is_stalled;

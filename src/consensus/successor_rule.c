@@ -127,11 +127,11 @@ successor_rule_pass_on(TermStart *start, const Succession *now, uint64_t needed_
 {
 	const Successor *best = most_advanced(now);
 
-	if (start->patience_ms == 0)
+	if (start->max_wait_ms == 0)
 	{
-		start->patience_ms = 2 * now->election_timeout_ms;
-		if (start->patience_ms < SUCCESSOR_PATIENCE_MS)
-			start->patience_ms = SUCCESSOR_PATIENCE_MS;
+		start->max_wait_ms = 2 * now->election_timeout_ms;
+		if (start->max_wait_ms < SUCCESSOR_TIMEOUT_MS)
+			start->max_wait_ms = SUCCESSOR_TIMEOUT_MS;
 		start->waits_since_ms = now->now_ms;
 	}
 
@@ -139,12 +139,12 @@ successor_rule_pass_on(TermStart *start, const Succession *now, uint64_t needed_
 	 * Only to a node that could take writes at once.  Apply goes on in any role, so nothing would
 	 * be gained by passing the role among nodes that all lag.
 	 */
-	if (now->now_ms - start->waits_since_ms < start->patience_ms || best == NULL ||
+	if (now->now_ms - start->waits_since_ms < start->max_wait_ms || best == NULL ||
 		best->applied_index < needed_index || best->applied_index <= now->applied_index)
 		return 0;
 
 	/* A switchover that fails stops the log for an election timeout, so retry ever less often. */
 	start->waits_since_ms = now->now_ms;
-	start->patience_ms *= 2;
+	start->max_wait_ms *= 2;
 	return best->node_id;
 }

@@ -20,7 +20,7 @@
 #define SUCCESSOR_HOLD_ELECTIONS 3
 
 /* A new leader that cannot take writes for this long, and for two election timeouts, resigns. */
-#define SUCCESSOR_PATIENCE_MS 2000
+#define SUCCESSOR_TIMEOUT_MS 2000
 
 /* A leader that cannot serve pauses between its switchovers, twice as long each time. */
 #define RETREAT_FIRST_PAUSE_MS 5000
@@ -34,7 +34,7 @@ typedef struct Successor
 	uint64_t	applied_index;
 	int64_t		lag_ms;
 	int64_t		heard_ms;		/* when it made that report */
-	int			rank;			/* the more problems it has, the higher; see ipc/node_verdict.h */
+	int			rank;			/* the more problems it has, the higher; see ipc/status/node_readiness.h */
 } Successor;
 
 /* What this node knows at one moment. */
@@ -78,7 +78,7 @@ extern uint32_t successor_rule_retreat(Retreat *retreat, const Succession *now);
 /* All zero when a leader term begins. */
 typedef struct TermStart
 {
-	int64_t		patience_ms;
+	int64_t		max_wait_ms;
 	int64_t		waits_since_ms;
 } TermStart;
 

@@ -17,11 +17,11 @@
 #include "consensus/successor_rule.h"
 #include "consensus/successors.h"
 #include "consensus/worker_internal.h"
-#include "ipc/flow_control.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_verdict.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_readiness.h"
 
 #define READ_HANGS_MS 3000		/* longer than the default of quorum.lock_grace_period */
 #define RETREAT_AFTER_MS 2000	/* disks tend to fill together: let the others notice theirs */
@@ -255,13 +255,13 @@ look_at(const PaxosStatus *status, const Obstacle *obstacle)
 	{
 		const PaxosPeerStatus *peer = &status->peers[p];
 		KnownNode	node;
-		NodeVerdict verdict;
+		NodeReadiness verdict;
 
 		if (!peer->link_up || !could_lead(member_config_find(&worker.config, peer->node_id)) ||
 			!find_report(peer->node_id, &node) ||
 			(obstacle != NULL && !would_do_better(&node.report, obstacle)))
 			continue;
-		verdict = node_verdict(&node.report);
+		verdict = node_readiness(&node.report);
 		others[now.other_count++] = (Successor) {
 			.node_id = peer->node_id,
 			.is_healthy = verdict.obstacle == NULL,
@@ -285,16 +285,16 @@ look_around(const PaxosStatus *status)
  * held back, so that it can still be named in a switchover.
  */
 bool
-successors_hear_leader(const PaxosStatus *status)
+successors_note_leader(const PaxosStatus *status)
 {
-	uint64		patience_ms = (uint64) quorum_election_timeout_ms / 2;
+	uint64		max_wait_ms = (uint64) quorum_election_timeout_ms / 2;
 
 	if (status->role == PAXOS_LEADER)
 		return true;
 	for (uint32 p = 0; p < status->peer_count; p++)
 		if (status->peers[p].node_id == status->leader_id)
 			return status->peers[p].link_up &&
-				worker_now_ms() - status->peers[p].last_contact_ms < patience_ms;
+				worker_now_ms() - status->peers[p].last_contact_ms < max_wait_ms;
 	return false;
 }
 
@@ -303,7 +303,7 @@ successors_hold_back(const PaxosStatus *status)
 {
 	static CampaignHold hold;
 	Succession	now = look_around(status);
-	uint32		heard_leader_id = successors_hear_leader(status) ? status->leader_id : 0;
+	uint32		heard_leader_id = successors_note_leader(status) ? status->leader_id : 0;
 
 	/* A campaign that has begun goes on: in a switchover the old leader is waiting for it. */
 	return successor_rule_holds_back(&hold, &now, heard_leader_id) && status->role == PAXOS_FOLLOWER;
@@ -394,7 +394,7 @@ successors_retreat(const PaxosStatus *status)
 static bool
 takes_writes(const PaxosStatus *status)
 {
-	return own_applied_index() >= status->adopted_slot && !office_is_elsewhere();
+	return own_applied_index() >= status->adopted_slot && !leader_term_is_elsewhere();
 }
 
 void

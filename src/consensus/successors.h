@@ -17,7 +17,7 @@ extern void successors_control_flow(const PaxosStatus *status); /* several times
 /* ---- who leads ---- */
 
 /* Does this node lead, or hear a leader?  successors_hold_back() must be asked when that changes. */
-extern bool successors_hear_leader(const PaxosStatus *status);
+extern bool successors_note_leader(const PaxosStatus *status);
 
 /* Should this node leave the election to one that has applied more, or has fewer problems? */
 extern bool successors_hold_back(const PaxosStatus *status);
@@ -25,7 +25,7 @@ extern bool successors_hold_back(const PaxosStatus *status);
 /* Starts a switchover to the best successor.  False: not now. */
 extern bool successors_switch_over(const PaxosStatus *status);
 
-/* Lets a leader that cannot serve (ipc/node_problems.h) switch over to a node that can. */
+/* Lets a leader that cannot serve (ipc/status/node_problems.h) switch over to a node that can. */
 extern void successors_retreat(const PaxosStatus *status);
 
 /* Lets a new leader that cannot begin to take writes pass the role on. */

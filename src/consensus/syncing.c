@@ -25,7 +25,7 @@
 #include "consensus/worker_internal.h"
 
 #define SLOW_US 20000			/* a sync that takes longer is slow */
-#define WARY_US 10000000		/* after a slow sync, use only the thread for this long */
+#define SLOW_SYNC_BACKOFF_US 10000000	/* after a slow sync, use only the thread for this long */
 
 static int64 last_slow_us = 0;
 
@@ -55,7 +55,7 @@ note_duration(void)
 }
 
 static void
-tell_core(uint64 record)
+report_to_core(uint64 record)
 {
 	PaxosEvent	event = worker_event(PAXOS_EVENT_PERSISTED);
 
@@ -96,7 +96,7 @@ syncing_end(void)
 	if (sync_is_empty)
 		return;
 	note_duration();
-	tell_core(worker.syncing_record);
+	report_to_core(worker.syncing_record);
 }
 
 void
@@ -133,10 +133,10 @@ others_can_do_without(const PaxosStatus *status)
 }
 
 void
-syncing_at_once(const PaxosStatus *status)
+syncing_inline(const PaxosStatus *status)
 {
 	if (!worker.must_sync || worker.is_syncing || probe_is_requested || !others_can_do_without(status) ||
-		monotonic_us() - last_slow_us < WARY_US)
+		monotonic_us() - last_slow_us < SLOW_SYNC_BACKOFF_US)
 		return;
 	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, (uint64) monotonic_us());
 	if (!journal_sync_little(worker.journal))
@@ -146,5 +146,5 @@ syncing_at_once(const PaxosStatus *status)
 	}
 	worker.must_sync = false;
 	note_duration();
-	tell_core(worker.last_record);
+	report_to_core(worker.last_record);
 }

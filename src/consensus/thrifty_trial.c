@@ -1,13 +1,13 @@
 /*
- * thrift_trial.c
- *	  See thrift_trial.h.
+ * thrifty_trial.c
+ *	  See thrifty_trial.h.
  *
  * Two consecutive time windows form a pair, one for each method.  The method with the shorter
  * commit wait wins the pair, and the thrifty quorum wins a close result.  So neither one slow disk
  * write nor a change in load decides the choice.  Between trials, the method that has won more
  * pairs is used.
  */
-#include "consensus/thrift_trial.h"
+#include "consensus/thrifty_trial.h"
 
 /* The period of a container's CPU quota, so that each window includes one throttling pause. */
 #define WINDOW_US 100000
@@ -17,32 +17,32 @@
 /*
  * When CPUs are scarce, the saved work speeds up everything else more than the wait for the quorum.
  */
-#define THRIFT_ALLOWANCE 1.1
+#define THRIFTY_ALLOWANCE 1.1
 
 #define LARGEST_BALANCE 4
 #define REST_WINDOWS 50			/* between pairs, while the current method keeps winning */
 
 static void
-end_pair(ThriftTrial *trial, double wait_us)
+end_pair(ThriftyTrial *trial, double wait_us)
 {
 	bool		was_thrifty = trial->balance > 0;
 	double		thrifty_wait_us = trial->is_thrifty ? wait_us : trial->other_wait_us;
 	double		all_wait_us = trial->is_thrifty ? trial->other_wait_us : wait_us;
-	bool		thrift_wins = thrifty_wait_us < all_wait_us * THRIFT_ALLOWANCE;
+	bool		thrifty_wins = thrifty_wait_us < all_wait_us * THRIFTY_ALLOWANCE;
 
-	if (thrift_wins && trial->balance < LARGEST_BALANCE)
+	if (thrifty_wins && trial->balance < LARGEST_BALANCE)
 		trial->balance++;
-	if (!thrift_wins && trial->balance > -LARGEST_BALANCE)
+	if (!thrifty_wins && trial->balance > -LARGEST_BALANCE)
 		trial->balance--;
 	trial->is_thrifty = trial->balance > 0;
 	trial->other_wait_us = 0;
-	trial->rest = thrift_wins == was_thrifty &&
+	trial->rest = thrifty_wins == was_thrifty &&
 		(trial->balance == LARGEST_BALANCE || trial->balance == -LARGEST_BALANCE) ?
 		REST_WINDOWS : 0;
 }
 
 static void
-end_window(ThriftTrial *trial, int64_t duration_us, uint64_t commits, uint64_t waited_us)
+end_window(ThriftyTrial *trial, int64_t duration_us, uint64_t commits, uint64_t waited_us)
 {
 	double		wait_us = (double) waited_us / (double) (commits > 0 ? commits : 1);
 
@@ -71,13 +71,13 @@ end_window(ThriftTrial *trial, int64_t duration_us, uint64_t commits, uint64_t w
  * window to end.
  */
 static bool
-ends_pause(const ThriftTrial *trial, uint64_t commits)
+ends_pause(const ThriftyTrial *trial, uint64_t commits)
 {
 	return trial->is_paused && trial->rest > 0 && commits - trial->commits > FEW_COMMITS;
 }
 
 bool
-thrift_trial_run(ThriftTrial *trial, int64_t now_us, uint64_t commits, uint64_t waited_us)
+thrifty_trial_run(ThriftyTrial *trial, int64_t now_us, uint64_t commits, uint64_t waited_us)
 {
 	if (now_us - trial->began_us < WINDOW_US && !ends_pause(trial, commits))
 		return trial->is_thrifty;

@@ -32,8 +32,8 @@
 #include "consensus/holding.h"
 #include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/chosen_log.h"
 
 #define LOOK_INTERVAL_MS 250
@@ -145,7 +145,7 @@ state_target(void)
 	return target;
 }
 
-/* The position row is to say that all of it is in the tables: without the log nothing else does (ipc/position_ring.h). */
+/* The position row is to say that all of it is in the tables: without the log nothing else does (ipc/positions/position_ring.h). */
 static void
 want_log_state(uint64 state_index, uint64 newest_index)
 {

@@ -10,7 +10,7 @@
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "consensus/verdict.h"
-#include "log/entries/piece.h"
+#include "log/entries/chunk.h"
 #include "log/entries/writeset.h"
 
 
@@ -24,27 +24,27 @@ reject(CertifierVerdict *verdict, CertifierReason reason, uint64 index)
 }
 
 static LogVerdict
-piece_verdict(PieceGroups *pieces, int log_format, uint64 index, PaxosProposalId id, const PieceHead *head,
+piece_verdict(ChunkGroups *pieces, int log_format, uint64 index, PaxosProposalId id, const ChunkHead *head,
 			  CertifierVerdict *verdict)
 {
-	PieceGroupId group = {id.origin, id.incarnation, head->group};
+	ChunkGroupId group = {id.origin, id.incarnation, head->group};
 
-	if ((head->is_early || head->kind == PIECE_COMMITTING) && log_format < LOG_FORMAT_EARLY_CHUNKS)
+	if ((head->is_early || head->kind == CHUNK_COMMITTING) && log_format < LOG_FORMAT_EARLY_CHUNKS)
 		return reject(verdict, CERTIFIER_MALFORMED, index);
 
 	/* Release 1.1 takes these for malformed write sets, and all nodes must agree. */
-	if (head->kind == PIECE_REQUEST || head->kind == PIECE_ANSWER)
+	if (head->kind == CHUNK_REQUEST || head->kind == CHUNK_ANSWER)
 	{
 		if (log_format < LOG_FORMAT_CONFIRMATION)
 			return reject(verdict, CERTIFIER_MALFORMED, index);
-		if (head->kind == PIECE_REQUEST)
-			piece_groups_keep(pieces, group);
+		if (head->kind == CHUNK_REQUEST)
+			chunk_groups_keep(pieces, group);
 	}
-	else if (head->kind == PIECE_COMMITTING && log_format >= LOG_FORMAT_KEEPALIVE)
-		piece_groups_keep(pieces, group);
-	else if (head->kind == PIECE_GIVEN_UP)
-		piece_groups_give_up(pieces, group);
-	else if (head->kind == PIECE_DATA && !piece_groups_add(pieces, group, index))
+	else if (head->kind == CHUNK_COMMITTING && log_format >= LOG_FORMAT_KEEPALIVE)
+		chunk_groups_keep(pieces, group);
+	else if (head->kind == CHUNK_CANCELED)
+		chunk_groups_cancel(pieces, group);
+	else if (head->kind == CHUNK_DATA && !chunk_groups_add(pieces, group, index))
 		return reject(verdict, CERTIFIER_NO_PIECES, index);
 	return LOG_VERDICT_PIECE;
 }
@@ -63,22 +63,22 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 {
 	WriteSetHeader header;
 	CertifierEntry entry = {.index = index};
-	PieceHead	piece;
+	ChunkHead	piece;
 
-	if (log_format >= LOG_FORMAT_PIECES && piece_peek((const char *) bytes, length, &piece))
+	if (log_format >= LOG_FORMAT_CHUNKS && chunk_peek((const char *) bytes, length, &piece))
 	{
 		if (piece.is_tagged &&
-			(log_format < LOG_FORMAT_INSTANCE || piece.kind != PIECE_DATA || length < piece_stream_offset(true)))
+			(log_format < LOG_FORMAT_INSTANCE || piece.kind != CHUNK_DATA || length < chunk_stream_offset(true)))
 			return reject(verdict, CERTIFIER_MALFORMED, index);
 		return piece_verdict(certifier->pieces, log_format, index, id, &piece, verdict);
 	}
 	if (!writeset_peek_header((const char *) bytes, length, &header) ||
-		(log_format < LOG_FORMAT_PIECES && (header.flags & (WRITESET_PIECES | WRITESET_APART)) != 0) ||
+		(log_format < LOG_FORMAT_CHUNKS && (header.flags & (WRITESET_PIECES | WRITESET_APART)) != 0) ||
 		(log_format < LOG_FORMAT_INSTANCE && (header.flags & (WRITESET_DATABASE | WRITESET_ALONE)) != 0))
 		return reject(verdict, CERTIFIER_MALFORMED, index);
 	if (header.piece_count > 0)
 	{
-		entry.proposed_after = piece_groups_end(certifier->pieces, (PieceGroupId) {id.origin, id.incarnation, header.piece_group},
+		entry.proposed_after = chunk_groups_end(certifier->pieces, (ChunkGroupId) {id.origin, id.incarnation, header.piece_group},
 												header.piece_count);
 		if (entry.proposed_after == 0)
 			return reject(verdict, CERTIFIER_NO_PIECES, index);
@@ -99,7 +99,7 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 
 /*
  * Once all nodes take writes, SSI on the former primary no longer sees them all.  So such a
- * configuration is a request for log order (transaction/capture/serializable.c).
+ * configuration is a request for log order (transaction/capture/keys/serializable.c).
  */
 static void
 note_multi_primary(Certifier *certifier, uint64 index)
@@ -120,10 +120,10 @@ entry_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalI
 	memset(verdict, 0, sizeof(CertifierVerdict));
 	if (duplicate)
 		return LOG_VERDICT_DUPLICATE;
-	if (log_format >= LOG_FORMAT_PIECES)
+	if (log_format >= LOG_FORMAT_CHUNKS)
 	{
 		table_uses_begin(certifier->tables, index);
-		piece_groups_pass(certifier->pieces, id.origin, id.incarnation, length);
+		chunk_groups_pass(certifier->pieces, id.origin, id.incarnation, length);
 	}
 	switch (kind)
 	{

@@ -5,7 +5,7 @@
  * An idle leader does this every other second, so it must leave next to no trace.  A real transaction
  * would not do.  Its commit record would make archive_timeout archive a segment every time that it
  * expires.  And within hours its IDs would use up the margin by which the replicas' counters are ahead
- * (transaction/capture/xid_floor.h).
+ * (transaction/capture/effects/xid_floor.h).
  *
  * Process: the consensus worker asks, and the compactor probes.  Locks: XidGenLock, those of the WAL.
  */

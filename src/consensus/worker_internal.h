@@ -1,7 +1,7 @@
 /*
  * worker_internal.h
  *	  What the files of the consensus worker share: consensus_worker.c (life and loop), recovery.c (its start), links.c (the core and the transport), acceptor_memory.c (does the journal hold all
- *	  that was promised), proposing.c (what backends queue), delivery.c (chosen entries), syncing.c (the journal's disk), trimming.c (how much of the log is kept), members.c (configuration, status), handover.c, generation.c (force_new_cluster), office.c (the one writer).  Nobody else
+ *	  that was promised), proposing.c (what backends queue), delivery.c (chosen entries), syncing.c (the journal's disk), trimming.c (how much of the log is kept), members.c (configuration, status), handover.c, generation.c (force_new_cluster), leader_term.c (the one writer).  Nobody else
  *	  includes it.
  */
 #ifndef QUORUM_WORKER_INTERNAL_H
@@ -90,8 +90,8 @@ extern bool worker_transfer(uint32 node_id);
 /* ---- links.c ---- */
 extern uint8 *worker_frame_buffer(size_t size); /* for encoding; until the next flush */
 extern void links_open(const IdentityFile *identity);
-extern void links_tell_those_down(void);	/* once the core has started: it takes a link for up until it is told otherwise */
-extern void links_tell_traffic(void);	/* before each flush and tick */
+extern void links_report_down(void);	/* once the core has started: it takes a link for up until it is told otherwise */
+extern void links_report_traffic(void);	/* before each flush and tick */
 extern void links_send(const PaxosOutMessage *out);
 extern uint64 links_busy_ms(int64 now_us);
 
@@ -99,7 +99,7 @@ extern uint64 links_busy_ms(int64 now_us);
 extern void proposing_run(const PaxosStatus *status, bool may_write);
 
 /* ---- syncing.c ---- */
-extern void syncing_at_once(const PaxosStatus *status); /* where a moment's wait for the disk holds up nobody; else: */
+extern void syncing_inline(const PaxosStatus *status);	/* where a moment's wait for the disk holds up nobody; else: */
 extern void syncing_begin(void);
 extern void syncing_end(void);
 extern void syncing_request_probe(void);	/* asks for a sync, even if nothing was appended */
@@ -185,11 +185,11 @@ extern int members_refuse_after_ms(const PaxosStatus *status);
 extern bool members_may_write(const PaxosStatus *status);
 extern bool members_await_first_quorum(const PaxosStatus *status);
 
-/* ---- office.c ---- */
-extern void office_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id);	/* that takes effect */
-extern void office_note_serial_order(const Certifier *certifier, uint64 index);	/* for every entry */
-extern void office_run(const PaxosStatus *status);	/* once in each turn */
-extern void office_end(void);
+/* ---- leader_term.c ---- */
+extern void leader_term_note_entry(const Certifier *certifier, uint64 index, PaxosProposalId id);	/* that takes effect */
+extern void leader_term_note_serial_order(const Certifier *certifier, uint64 index);	/* for every entry */
+extern void leader_term_run(const PaxosStatus *status);	/* once in each turn */
+extern void leader_term_end(void);
 
 /* ---- acceptor_memory.c ---- */
 extern void memory_restore(void);	/* once the journal is open, before anybody is let in */

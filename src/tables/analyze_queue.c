@@ -32,7 +32,7 @@
 
 #include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/run_sql.h"
 #include "base/util/worker_cleanup.h"
 #include "tables/analyze_queue.h"
@@ -40,7 +40,7 @@
 #define BEGUN_SUFFIX ".begun"
 
 /* The builder looks for indexes to build, which are more urgent, after that many tables. */
-#define TABLES_AT_ONCE 16
+#define TABLES_PER_BATCH 16
 
 typedef struct Queue
 {
@@ -237,7 +237,7 @@ log_failure(const char *activity, Oid relid)
 	EmitErrorReport();
 	worker_clean_up();
 	FlushErrorState();
-	owner_rights_forget_failed_function();
+	owner_privileges_forget_failed_function();
 	RESUME_INTERRUPTS();
 }
 
@@ -259,8 +259,8 @@ analyze_or_log(Oid relid)
 bool
 analyze_queue_work(void)
 {
-	Oid			relids[TABLES_AT_ONCE];
-	int			count = read_queue(&to_analyze, relids, TABLES_AT_ONCE);
+	Oid			relids[TABLES_PER_BATCH];
+	int			count = read_queue(&to_analyze, relids, TABLES_PER_BATCH);
 
 	for (int i = 0; i < count; i++)
 	{
@@ -335,8 +335,8 @@ vacuum_or_log(Oid relid, bool may_truncate)
 bool
 analyze_queue_vacuum(void (*announce) (Oid relid))
 {
-	Oid			relids[TABLES_AT_ONCE];
-	int			count = read_queue(&to_vacuum, relids, TABLES_AT_ONCE);
+	Oid			relids[TABLES_PER_BATCH];
+	int			count = read_queue(&to_vacuum, relids, TABLES_PER_BATCH);
 
 	/* Begin at random, or a table that is requested again and again could starve the others. */
 	uint64		first = pg_prng_uint32(&pg_global_prng_state);

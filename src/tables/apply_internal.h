@@ -17,7 +17,7 @@
 /* Set by the apply worker.  Did the previous attempt at this entry fail because the name of a new object was taken? */
 extern bool apply_name_was_taken;
 
-/* The transaction is not decided yet, so a failure is an error and never skipped (replica/apply/tentative.h). */
+/* The transaction is not decided yet, so a failure is an error and never skipped (replica/apply/confirm/tentative.h). */
 extern bool apply_is_tentative;
 
 /* ---- row_apply.c: inside the worker's transaction, with an active snapshot ---- */
@@ -85,7 +85,7 @@ extern void table_apply_delete_rows(Relation relation);
 extern void own_indexes_rebuild(Oid relid, bool with_toast);
 
 /* A new one, which was not built because that fails here, for this reason.  False: the others rely on it, so it can't be given up. */
-extern bool own_indexes_give_up_new(Oid index, const char *reason);
+extern bool own_indexes_invalidate_new(Oid index, const char *reason);
 
 /* A new one, which is to be built beside the log (index_builder.h) after the commit.  False: it can't be, since it is unique and calls functions of users. */
 extern bool own_indexes_leave_to_builder(Oid index);

@@ -329,21 +329,21 @@ read_wanted(WantedLock *lock)
 }
 
 void
-apply_describe_wanted_lock(DoomedTransaction *doomed)
+apply_describe_wanted_lock(AbortMark *mark)
 {
 	WantedLock	lock;
 	char	   *text;
 
 	if (!read_wanted(&lock) || lock.log_index == 0)
 		return;
-	doomed->log_index = lock.log_index;
-	shmem_member_name(lock.origin, doomed->node_name, NAMEDATALEN);
+	mark->log_index = lock.log_index;
+	shmem_member_name(lock.origin, mark->node_name, NAMEDATALEN);
 	if (!lock.has_table)
 		return;
-	strlcpy(doomed->schema_name, lock.schema_name, NAMEDATALEN);
-	strlcpy(doomed->table_name, lock.table_name, NAMEDATALEN);
+	strlcpy(mark->schema_name, lock.schema_name, NAMEDATALEN);
+	strlcpy(mark->table_name, lock.table_name, NAMEDATALEN);
 	text = key_text(&lock);
-	if (strlen(text) < DOOMED_KEY_LENGTH)
-		strlcpy(doomed->key, text, DOOMED_KEY_LENGTH);
-	doomed->relid = lock.key.relid;
+	if (strlen(text) < ABORT_MARK_KEY_LENGTH)
+		strlcpy(mark->key, text, ABORT_MARK_KEY_LENGTH);
+	mark->relid = lock.key.relid;
 }

@@ -12,7 +12,7 @@
 #include "utils/relcache.h"
 
 #include "base/util/shared_area.h"
-#include "ipc/doomed.h"
+#include "ipc/proposals/abort_marks.h"
 
 extern const SharedArea current_entry_area;
 
@@ -41,6 +41,6 @@ extern void apply_publish_place(void);
 /* ---- lock watcher ---- */
 
 /* Fills in what the apply worker needs the lock for, as far as it is known. */
-extern void apply_describe_wanted_lock(DoomedTransaction *doomed);
+extern void apply_describe_wanted_lock(AbortMark *mark);
 
 #endif							/* QUORUM_CURRENT_ENTRY_H */

@@ -58,7 +58,7 @@
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
 #include "tables/builder_queue.h"
@@ -70,10 +70,10 @@
 #include "tables/stand_in_indexes.h"
 
 #define RETRY_SECONDS 5
-#define REBUILDS_AT_ONCE 16		/* then it looks for unbuilt indexes, which are more urgent */
-#define VACUUM_TURN_MS 1000		/* then it makes room, if another database is waiting */
+#define REBUILDS_PER_BATCH 16	/* then it looks for unbuilt indexes, which are more urgent */
+#define VACUUM_TIME_SLICE_MS 1000	/* then it makes room, if another database is waiting */
 #define MIN_MEMORY_KB 1024		/* the lowest maintenance_work_mem that all versions accept */
-#define LOCK_PATIENCE "1s"		/* of a plain REINDEX, behind which the table's users queue */
+#define REINDEX_LOCK_TIMEOUT "1s"	/* of a plain REINDEX, behind which the table's users queue */
 
 static bool is_wanted = false;	/* by the current transaction */
 static List *refused = NIL;		/* unique indexes that this process could not build */
@@ -297,7 +297,7 @@ find_next(void)
 
 /* Returns false if the table is in use.  Waiting for the lock would block its readers. */
 static bool
-drop_remains_of(Oid index)
+drop_leftovers_of(Oid index)
 {
 	Oid			relid = IndexGetRelation(index, true);
 
@@ -306,7 +306,7 @@ drop_remains_of(Oid index)
 	if (!ConditionalLockRelationOid(relid, AccessExclusiveLock))
 		return false;
 	if (OidIsValid(IndexGetRelation(index, true)))
-		index_remains_drop(index);
+		leftover_index_drop(index);
 	return true;
 }
 
@@ -315,15 +315,15 @@ drop_remains_of(Oid index)
  * it was meant to replace has been dropped.
  */
 static bool
-drop_remains(void)
+drop_leftovers(void)
 {
 	bool		all_dropped = true;
 	ListCell   *cell;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	foreach(cell, index_remains())
-		all_dropped &= drop_remains_of(((InvalidIndex *) lfirst(cell))->index);
+	foreach(cell, leftover_indexes())
+		all_dropped &= drop_leftovers_of(((InvalidIndex *) lfirst(cell))->index);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	return all_dropped;
@@ -331,23 +331,23 @@ drop_remains(void)
 
 /* An index that a running REINDEX or DROP INDEX has locked is no leftover. */
 static void
-report_remains(void)
+report_leftovers(void)
 {
 	ListCell   *cell;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	foreach(cell, index_remains())
+	foreach(cell, leftover_indexes())
 	{
-		const InvalidIndex *remains = lfirst(cell);
+		const InvalidIndex *leftover = lfirst(cell);
 
-		if (!ConditionalLockRelationOid(remains->index, ShareUpdateExclusiveLock))
+		if (!ConditionalLockRelationOid(leftover->index, ShareUpdateExclusiveLock))
 			continue;
-		if (index_state(remains->index) == INDEX_REMAINS)
+		if (index_state(leftover->index) == INDEX_LEFTOVER)
 			ereport(LOG,
 					(errmsg("reconciliation at startup found leftover index \"%s\"",
-							NameStr(remains->name))));
-		UnlockRelationOid(remains->index, ShareUpdateExclusiveLock);
+							NameStr(leftover->name))));
+		UnlockRelationOid(leftover->index, ShareUpdateExclusiveLock);
 	}
 	PopActiveSnapshot();
 	CommitTransactionCommand();
@@ -370,8 +370,8 @@ retire_stand_ins(void)
 void
 index_builder_look(void)
 {
-	report_remains();
-	if (OidIsValid(find_next()) || !retire_stand_ins() || !drop_remains() ||
+	report_leftovers();
+	if (OidIsValid(find_next()) || !retire_stand_ins() || !drop_leftovers() ||
 		!analyze_queue_is_empty() || !reindex_queue_is_empty())
 		index_builder_start();
 }
@@ -380,21 +380,21 @@ index_builder_look(void)
 void
 index_builder_visit(bool is_first)
 {
-	if (find_candidates() != NIL || stand_ins_unneeded() != NIL || (is_first && index_remains() != NIL) ||
+	if (find_candidates() != NIL || stand_ins_unneeded() != NIL || (is_first && leftover_indexes() != NIL) ||
 		!analyze_queue_is_empty() || !reindex_queue_is_empty())
 		index_builder_start();
 }
 
 /* Like DROP INDEX CONCURRENTLY, this commits several times.  Returns false if the table is locked. */
 static bool
-drop_concurrently(const InvalidIndex *remains, MemoryContext context)
+drop_concurrently(const InvalidIndex *leftover, MemoryContext context)
 {
 	bool		is_locked;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	is_locked = ConditionalLockRelationOid(remains->table, ShareUpdateExclusiveLock);
-	if (is_locked && get_rel_name(remains->index) != NULL && is_name_of_remains(get_rel_name(remains->index)))
+	is_locked = ConditionalLockRelationOid(leftover->table, ShareUpdateExclusiveLock);
+	if (is_locked && get_rel_name(leftover->index) != NULL && is_leftover_name(get_rel_name(leftover->index)))
 	{
 		ObjectAddresses *objects;
 		ObjectAddress address;
@@ -402,9 +402,9 @@ drop_concurrently(const InvalidIndex *remains, MemoryContext context)
 		/* Not performDeletion(), which locks the index exclusively whatever its flags. */
 		MemoryContextSwitchTo(context);
 		objects = new_object_addresses();
-		ObjectAddressSet(address, RelationRelationId, remains->index);
+		ObjectAddressSet(address, RelationRelationId, leftover->index);
 		add_exact_object_address(&address, objects);
-		publish_table(remains->table);
+		publish_table(leftover->table);
 		performMultipleDeletions(objects, DROP_RESTRICT, PERFORM_DELETION_CONCURRENTLY | PERFORM_DELETION_INTERNAL);
 	}
 	if (ActiveSnapshotSet())
@@ -416,17 +416,17 @@ drop_concurrently(const InvalidIndex *remains, MemoryContext context)
 
 /* For tables that are always in use.  This waits for their old transactions. */
 static bool
-drop_remains_concurrently(MemoryContext context)
+drop_leftover_concurrently(MemoryContext context)
 {
 	bool		all_dropped = true;
-	List	   *remains;
+	List	   *leftover;
 	ListCell   *cell;
 
 	StartTransactionCommand();
 	MemoryContextSwitchTo(context);
-	remains = index_remains();
+	leftover = leftover_indexes();
 	CommitTransactionCommand();
-	foreach(cell, remains)
+	foreach(cell, leftover)
 		all_dropped &= drop_concurrently(lfirst(cell), context);
 	MemoryContextReset(context);
 	return all_dropped;
@@ -479,7 +479,7 @@ rebuild(const IndexNote *request, MemoryContext context)
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; CONCURRENTLY pops it */
 	if (!is_concurrent)
-		(void) set_config_option("lock_timeout", LOCK_PATIENCE, PGC_SUSET, PGC_S_SESSION,
+		(void) set_config_option("lock_timeout", REINDEX_LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_LOCAL, true, 0, false);
 	name = lock_table_of(request, is_concurrent ? ShareUpdateExclusiveLock : ShareLock, context);
 	if (name != NULL)
@@ -498,16 +498,16 @@ rebuild(const IndexNote *request, MemoryContext context)
 }
 
 static void
-give_up(Oid index, const ErrorData *error)
+invalidate_index(Oid index, const ErrorData *error)
 {
-	bool		is_given_up;
+	bool		is_invalidated;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	is_given_up = get_rel_name(index) == NULL || own_indexes_give_up_new(index, error->message);
+	is_invalidated = get_rel_name(index) == NULL || own_indexes_invalidate_new(index, error->message);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
-	if (!is_given_up)
+	if (!is_invalidated)
 	{
 		MemoryContextSwitchTo(TopMemoryContext);
 		refused = lappend_oid(refused, index);
@@ -532,7 +532,7 @@ is_transient(int sqlerrcode)
 
 /* Returns the index's name if it was built. */
 static RangeVar *
-rebuild_or_give_up(const IndexNote *request, MemoryContext context)
+rebuild_or_invalidate(const IndexNote *request, MemoryContext context)
 {
 	RangeVar   *volatile name = NULL;
 
@@ -549,7 +549,7 @@ rebuild_or_give_up(const IndexNote *request, MemoryContext context)
 		EmitErrorReport();
 		error = worker_recover(context);
 		if (request->kind == NOTE_MEMORY)
-			give_up(request->object, error);
+			invalidate_index(request->object, error);
 		else
 			mark_damaged(request->object);
 	}
@@ -563,7 +563,7 @@ build(const IndexNote *request, MemoryContext context)
 	RangeVar   *name;
 
 	MemoryContextSwitchTo(context);
-	name = rebuild_or_give_up(request, context);
+	name = rebuild_or_invalidate(request, context);
 	publish_table(InvalidOid);
 	if (name != NULL && request->kind != NOTE_MEMORY)
 	{
@@ -655,7 +655,7 @@ repeat_reindex(IndexNoteKind kind, MemoryContext context)
 	ListCell   *cell;
 
 	MemoryContextSwitchTo(context);
-	requests = list_truncate(index_notes(kind), REBUILDS_AT_ONCE);
+	requests = list_truncate(index_notes(kind), REBUILDS_PER_BATCH);
 	foreach(cell, requests)
 	{
 		build(lfirst(cell), context);
@@ -726,7 +726,7 @@ make_pass(MemoryContext context)
 	bool		all_dropped;
 
 	worker_assert_holds_nothing();
-	(void) drop_remains();
+	(void) drop_leftovers();
 	do
 	{
 		merge_pending_lists(context);
@@ -743,14 +743,14 @@ make_pass(MemoryContext context)
 		builder_queue_add((BuilderTask) {.database = own->task.database, .vacuums = true}, 0);
 		start_next();
 	}
-	return drop_remains_concurrently(context) && all_dropped;
+	return drop_leftover_concurrently(context) && all_dropped;
 }
 
 /* Returns false if all tables that are left are locked. */
 static bool
 make_vacuum_pass(void)
 {
-	Deadline	deadline = deadline_in_ms(VACUUM_TURN_MS);
+	Deadline	deadline = deadline_in_ms(VACUUM_TIME_SLICE_MS);
 
 	while (analyze_queue_has_vacuum() && !deadline_has_passed(deadline))
 		if (!analyze_queue_vacuum(publish_table))
@@ -765,7 +765,7 @@ make_vacuum_pass(void)
  * That covers local DDL and the index builder, which have no other way to end the VACUUM.
  */
 static void
-give_way_like_autovacuum(void)
+yield_like_autovacuum(void)
 {
 	pqsignal(SIGINT, die);
 	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
@@ -796,7 +796,7 @@ quorum_index_builder_main(Datum argument)
 	own->database = MyDatabaseId;
 	worker_on_cleanup(withdraw_table);
 	if (task.vacuums)
-		give_way_like_autovacuum();
+		yield_like_autovacuum();
 
 	/*
 	 * ANALYZE and REINDEX run the owner's functions, whose writes would not be captured.  Both work

@@ -79,11 +79,11 @@ damaged_indexes(void)
 	return indexes;
 }
 
-/* ---- giving way ---- */
+/* ---- yielding ---- */
 
 static volatile Oid watched_table = InvalidOid;
 static volatile Oid watched_index = InvalidOid;
-static volatile sig_atomic_t has_given_way = false;
+static volatile sig_atomic_t has_yielded = false;
 
 /*
  * A signal handler, because amcheck has no callback.  A wait may end at any time, but its LOCK stays
@@ -92,7 +92,7 @@ static volatile sig_atomic_t has_given_way = false;
 static void
 cancel_if_blocking(void)
 {
-	for (uint32 i = 0; i < ProcGlobal->allProcCount && !has_given_way; i++)
+	for (uint32 i = 0; i < ProcGlobal->allProcCount && !has_yielded; i++)
 	{
 		const LOCK *lock = *(LOCK *volatile *) &ProcGlobal->allProcs[i].waitLock;
 
@@ -100,7 +100,7 @@ cancel_if_blocking(void)
 			lock->tag.locktag_field1 == MyDatabaseId &&
 			(lock->tag.locktag_field2 == watched_table || lock->tag.locktag_field2 == watched_index) &&
 			ProcGlobal->allProcs[i].waitLockMode == AccessExclusiveLock)
-			has_given_way = QueryCancelPending = InterruptPending = true;
+			has_yielded = QueryCancelPending = InterruptPending = true;
 	}
 }
 
@@ -198,7 +198,7 @@ search_indexes(PGFunction amcheck, Relation table)
 			continue;
 		watched_index = index;
 		error = try_verify(amcheck, index);
-		if (has_given_way)
+		if (has_yielded)
 			return;
 		if (error != NULL)
 		{
@@ -220,7 +220,7 @@ index_damage_search(Relation table)
 	if (timer == MAX_TIMEOUTS)
 		timer = RegisterTimeout(USER_TIMEOUT, cancel_if_blocking);
 	watched_table = RelationGetRelid(table);
-	has_given_way = false;
+	has_yielded = false;
 	enable_timeout_every(timer, TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WAITER_CHECK_MS),
 						 WAITER_CHECK_MS);
 	PG_TRY();
@@ -230,7 +230,7 @@ index_damage_search(Relation table)
 	PG_FINALLY();
 	{
 		disable_timeout(timer, false);
-		if (has_given_way)
+		if (has_yielded)
 			QueryCancelPending = false;
 	}
 	PG_END_TRY();

@@ -48,7 +48,7 @@ index_note_add(IndexNoteKind kind, Oid object, uint32 number)
 	if (file < 0)
 		ereport(ERROR, (errcode_for_file_access(), errmsg("could not create file \"%s\": %m", path)));
 	close(file);
-	if (kind == NOTE_GIVEN_UP || kind == NOTE_DAMAGED)
+	if (kind == NOTE_INVALIDATED || kind == NOTE_DAMAGED)
 		visit_request(own_tagged_database());
 }
 

@@ -19,7 +19,7 @@ typedef enum IndexNoteKind
 	NOTE_REFRESH = 'v',			/* a collation whose version is to be refreshed after those; 0 */
 	NOTE_MEMORY = 'm',			/* an unbuilt index; maintenance_work_mem */
 	NOTE_REBUILT = 'b',			/* an index with an outdated collation; a hash of the library's version */
-	NOTE_GIVEN_UP = 'g',		/* an index that this node alone has marked invalid; 0 */
+	NOTE_INVALIDATED = 'g',		/* an index that this node alone has marked invalid; 0 */
 	NOTE_DAMAGED = 'd'			/* a corrupt index; its file number, which REINDEX changes */
 } IndexNoteKind;
 

@@ -34,7 +34,7 @@
 #include "tables/apply_internal.h"
 #include "tables/large_object_apply.h"
 #include "tables/table_definition.h"
-#include "transaction/capture/large_objects.h"
+#include "transaction/capture/rows/large_objects.h"
 #include "transaction/sessions/writer.h"
 
 #define SHORTEST_ACL_ITEM (4 + 4 + 1 + 1)
@@ -222,7 +222,7 @@ apply_pages(WriteSetReader *reader, Oid object)
 	 * In multi-primary mode another node may have unlinked the object before this dry run.
 	 * Certification then rejects the transaction, with an error that its client knows to retry.
 	 */
-	if (!LargeObjectExists(object) && !(apply_is_tentative && writer_is_each_node()))
+	if (!LargeObjectExists(object) && !(apply_is_tentative && writer_is_multi_primary()))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("large object %u does not exist on this node", object),

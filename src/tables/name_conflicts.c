@@ -1,5 +1,5 @@
 /*
- * namesakes.c
+ * name_conflicts.c
  *	  Makes room for an arriving replicated table; see the header.
  *
  * An existing table is kept in place if it is the same table: it has the definition, or unreplicate() has
@@ -28,7 +28,7 @@
 #include "base/util/run_sql.h"
 #include "tables/apply_internal.h"
 #include "tables/defined_table.h"
-#include "tables/namesakes.h"
+#include "tables/name_conflicts.h"
 #include "tables/table_conform.h"
 #include "tables/table_definition.h"
 #include "tables/table_dependents.h"
@@ -76,7 +76,7 @@ free_name_in(const char *schema_name, Oid relid)
 }
 
 void
-namesake_set_aside(Oid relid, const char *reason)
+name_conflict_set_aside(Oid relid, const char *reason)
 {
 	char	   *name = psprintf("%s.%s", get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
 	char		kind = get_rel_relkind(relid);
@@ -113,7 +113,7 @@ namesake_set_aside(Oid relid, const char *reason)
 }
 
 void
-namesakes_free_part_names(const char *schema_name, const char *definition, Oid relid)
+name_conflicts_free_part_names(const char *schema_name, const char *definition, Oid relid)
 {
 	Oid			schema = get_namespace_oid(schema_name, true);
 	ListCell   *cell;
@@ -129,12 +129,12 @@ namesakes_free_part_names(const char *schema_name, const char *definition, Oid r
 					(errcode(ERRCODE_DUPLICATE_TABLE),
 					 errmsg("local relation %s has a name that a replicated table needs", qualified_name_of(other)),
 					 errhint("Rename the relation, and this node resumes automatically.")));
-		namesake_set_aside(other, "An index or a sequence of that table has this name.");
+		name_conflict_set_aside(other, "An index or a sequence of that table has this name.");
 	}
 }
 
 char *
-namesakes_describe(void)
+name_conflicts_describe(void)
 {
 	return internal_query_value("SELECT string_agg(name, ', ' ORDER BY name) FROM ("
 								"SELECT 'schema ' || nspname FROM pg_namespace WHERE nspname ~ '^set_aside_[0-9]+$'"
@@ -151,7 +151,7 @@ has_rows(Oid relid)
 }
 
 bool
-namesake_is_in_use(Oid relid)
+name_conflict_is_in_use(Oid relid)
 {
 	return get_rel_relkind(relid) == RELKIND_RELATION &&
 		(OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) || has_rows(relid));
@@ -183,7 +183,7 @@ save_rows(Oid relid)
 }
 
 void
-namesake_drop_spare_rows(Oid relid)
+name_conflict_drop_saved_rows(Oid relid)
 {
 	char	   *schema_name = psprintf(ASIDE_FORMAT, relid);
 	Oid			schema = get_namespace_oid(schema_name, true);
@@ -206,22 +206,22 @@ namesake_drop_spare_rows(Oid relid)
 		run_sql(psprintf("DROP SCHEMA %s", schema_name));
 }
 
-typedef struct Namesake
+typedef struct NameConflict
 {
 	Oid			relid;
 	const char *definition;
-} Namesake;
+} NameConflict;
 
 static void
 conform(void *argument)
 {
-	table_conform(((Namesake *) argument)->relid, ((Namesake *) argument)->definition);
+	table_conform(((NameConflict *) argument)->relid, ((NameConflict *) argument)->definition);
 }
 
 bool
-namesake_conform(Oid relid, NewTable *table, List **unfinished)
+name_conflict_conform(Oid relid, NewTable *table, List **unfinished)
 {
-	Namesake	namesake = {relid, table->definition};
+	NameConflict namesake = {relid, table->definition};
 	ErrorData  *error = table_try(conform, &namesake, true);
 
 	if (error == NULL)
@@ -234,7 +234,7 @@ namesake_conform(Oid relid, NewTable *table, List **unfinished)
 	/* A table that cannot be altered is replaced, if nothing depends on it or the caller allows that. */
 	if (!table_dependents_may_drop() && table_dependents_describe(relid) != NULL)
 		ReThrowError(error);
-	namesake_set_aside(relid, error->message);
+	name_conflict_set_aside(relid, error->message);
 	return false;
 }
 
@@ -252,7 +252,7 @@ may_hold_rows(Oid relid, const char *definition)
 }
 
 bool
-namesake_take_over(Oid relid, NewTable *table, const char *reason, List **unfinished)
+name_conflict_take_over(Oid relid, NewTable *table, const char *reason, List **unfinished)
 {
 	if (may_hold_rows(relid, table->definition))
 	{
@@ -267,9 +267,9 @@ namesake_take_over(Oid relid, NewTable *table, const char *reason, List **unfini
 		if (OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) && table_dependents_describe(relid) != NULL)
 		{
 			save_rows(relid);
-			return namesake_conform(relid, table, unfinished);
+			return name_conflict_conform(relid, table, unfinished);
 		}
 	}
-	namesake_set_aside(relid, reason);
+	name_conflict_set_aside(relid, reason);
 	return false;
 }

@@ -1,5 +1,5 @@
 /*
- * namesakes.h
+ * name_conflicts.h
  *	  Local relations that have the name of an arriving replicated table, or of its indexes or sequences.
  *
  * quorum.replicate() checks the nodes that it can reach, so these are mostly on a node that was down.  Nothing
@@ -7,8 +7,8 @@
  *
  * Process: workers that apply entries or copy tables, inside a transaction.
  */
-#ifndef QUORUM_NAMESAKES_H
-#define QUORUM_NAMESAKES_H
+#ifndef QUORUM_NAME_CONFLICTS_H
+#define QUORUM_NAME_CONFLICTS_H
 
 #include "postgres.h"
 
@@ -17,31 +17,31 @@
 #define ASIDE_FORMAT "set_aside_%u"	/* with the OID of the relation */
 
 /* Frees the names of the definition's indexes and sequences, unless they are those of table `relid` already. */
-extern void namesakes_free_part_names(const char *schema_name, const char *definition, Oid relid);
+extern void name_conflicts_free_part_names(const char *schema_name, const char *definition, Oid relid);
 
 /*
  * Frees the relation's name.  If local objects depend on it, they would go on using the old relation, so this
  * raises the error of table_dependents_refuse() instead.
  */
-extern void namesake_set_aside(Oid relid, const char *reason);
+extern void name_conflict_set_aside(Oid relid, const char *reason);
 
 /*
  * For a locked relation that has rows or another definition.  True: it is empty and has the definition now,
  * and has kept its local objects.  False: it has been set aside.  A table that was altered is added to
  * *unfinished, and gets its foreign keys from table_apply_finish().
  */
-extern bool namesake_take_over(Oid relid, NewTable *table, const char *reason, List **unfinished);
+extern bool name_conflict_take_over(Oid relid, NewTable *table, const char *reason, List **unfinished);
 
 /* The same for a table whose rows are not needed. */
-extern bool namesake_conform(Oid relid, NewTable *table, List **unfinished);
+extern bool name_conflict_conform(Oid relid, NewTable *table, List **unfinished);
 
 /* Has the table rows, or was it replicated before?  The privileges of any other one were not given for these rows. */
-extern bool namesake_is_in_use(Oid relid);
+extern bool name_conflict_is_in_use(Oid relid);
 
 /* After the cluster's rows have arrived: drops the rows that were saved, if the table has all of them again. */
-extern void namesake_drop_spare_rows(Oid relid);
+extern void name_conflict_drop_saved_rows(Oid relid);
 
 /* Names what has been set aside and is still there; NULL if nothing.  For any process. */
-extern char *namesakes_describe(void);
+extern char *name_conflicts_describe(void);
 
-#endif							/* QUORUM_NAMESAKES_H */
+#endif							/* QUORUM_NAME_CONFLICTS_H */

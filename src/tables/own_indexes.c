@@ -37,7 +37,7 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "base/util/attempt.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "tables/apply_internal.h"
 #include "tables/index_notes.h"
 #include "tables/own_indexes.h"
@@ -49,17 +49,17 @@ typedef struct FailedIndex
 	Oid			index;
 	Oid			table;
 	NameData	name;
-	bool		is_given_up;	/* by the current transaction */
+	bool		is_invalidated;	/* by the current transaction */
 	char		reason[512];
 } FailedIndex;
 
 /* The index being processed, if it may be invalidated; otherwise its OID is InvalidOid. */
 static FailedIndex current;
-static List *to_give_up = NIL;	/* of FailedIndex, in TopMemoryContext */
+static List *to_invalidate = NIL;	/* of FailedIndex, in TopMemoryContext */
 static DeferredCheck defer_check = NULL;
 
 static bool
-may_be_given_up(Relation index)
+may_be_invalidated(Relation index)
 {
 	if (index->rd_index->indisprimary)
 		return false;
@@ -94,11 +94,11 @@ mark_invalid(Oid index_id, Relation table, bool is_to_be_built)
 }
 
 static void
-give_up(const FailedIndex *failed, Relation table)
+invalidate_index(const FailedIndex *failed, Relation table)
 {
 	bool		restricts_rows = mark_invalid(failed->index, table, false);
 
-	index_note_add(NOTE_GIVEN_UP, failed->index, 0);
+	index_note_add(NOTE_INVALIDATED, failed->index, 0);
 	index_notes_sync();
 	ereport(WARNING,
 			(errmsg("index \"%s\" of table \"%s\" is marked invalid: could not insert a replicated row",
@@ -111,11 +111,11 @@ give_up(const FailedIndex *failed, Relation table)
 }
 
 static void
-give_up_valid(const FailedIndex *failed, Relation table)
+invalidate_valid(const FailedIndex *failed, Relation table)
 {
 	LockRelationOid(failed->index, AccessExclusiveLock);
 	if (get_index_isvalid(failed->index))
-		give_up(failed, table);
+		invalidate_index(failed, table);
 }
 
 /*
@@ -131,7 +131,7 @@ stop_filling(Oid index, Relation table)
 	/* During this wait the builder may drop the index, or put it in the place of the original. */
 	LockRelationOid(index, AccessExclusiveLock);
 	name = get_rel_name(index);
-	if (name == NULL || (get_index_isvalid(index) && !is_name_of_remains(name)))
+	if (name == NULL || (get_index_isvalid(index) && !is_leftover_name(name)))
 		return;
 	index_set_state_flags(index, INDEX_DROP_CLEAR_VALID);
 	CommandCounterIncrement();
@@ -153,12 +153,12 @@ stop_maintaining(Oid index, Relation table)
 
 /* If another index fails later, the abort undoes this, and the next attempt invalidates them all. */
 static void
-give_up_failed(Relation table)
+invalidate_failed(Relation table)
 {
 	List	   *indexes = RelationGetIndexList(table);
 	ListCell   *cell;
 
-	foreach(cell, to_give_up)
+	foreach(cell, to_invalidate)
 	{
 		FailedIndex *failed = lfirst(cell);
 
@@ -167,13 +167,13 @@ give_up_failed(Relation table)
 		failed->index = get_relname_relid(NameStr(failed->name), RelationGetNamespace(table));
 		if (!list_member_oid(indexes, failed->index))
 			continue;
-		if (get_index_isvalid(failed->index) && !is_name_of_remains(NameStr(failed->name)))
-			give_up_valid(failed, table);
+		if (get_index_isvalid(failed->index) && !is_leftover_name(NameStr(failed->name)))
+			invalidate_valid(failed, table);
 		else if (index_is_left_invalid(failed->index))
 			stop_maintaining(failed->index, table);
 		else
 			stop_filling(failed->index, table);
-		failed->is_given_up = true;
+		failed->is_invalidated = true;
 	}
 	list_free(indexes);
 }
@@ -183,13 +183,13 @@ own_indexes_note_commit(void)
 {
 	ListCell   *cell;
 
-	foreach(cell, to_give_up)
+	foreach(cell, to_invalidate)
 	{
 		FailedIndex *failed = lfirst(cell);
 
-		if (!failed->is_given_up)
+		if (!failed->is_invalidated)
 			continue;
-		to_give_up = foreach_delete_current(to_give_up, cell);
+		to_invalidate = foreach_delete_current(to_invalidate, cell);
 		pfree(failed);
 	}
 }
@@ -220,8 +220,8 @@ own_indexes_open(ResultRelInfo *table)
 	ListCell   *cell;
 	bool	   *are_own;
 
-	if (to_give_up != NIL)
-		give_up_failed(table->ri_RelationDesc);
+	if (to_invalidate != NIL)
+		invalidate_failed(table->ri_RelationDesc);
 	indexes = RelationGetIndexList(table->ri_RelationDesc);
 	table->ri_NumIndices = 0;
 	table->ri_IndexRelationDescs = palloc(list_length(indexes) * sizeof(Relation));
@@ -235,7 +235,7 @@ own_indexes_open(ResultRelInfo *table)
 		{
 			/* An index that is ready but not valid is being built. */
 			are_own[table->ri_NumIndices] = !index->rd_index->indisvalid ||
-				is_name_of_remains(RelationGetRelationName(index)) || may_be_given_up(index);
+				is_leftover_name(RelationGetRelationName(index)) || may_be_invalidated(index);
 			add_index(table, index, are_own[table->ri_NumIndices]);
 		}
 		else
@@ -310,16 +310,16 @@ own_indexes_blame(const ErrorData *error, bool is_passing)
 	MemoryContext old_context;
 	ListCell   *cell;
 
-	foreach(cell, to_give_up)
-		((FailedIndex *) lfirst(cell))->is_given_up = false;
+	foreach(cell, to_invalidate)
+		((FailedIndex *) lfirst(cell))->is_invalidated = false;
 	current.index = InvalidOid;
-	if (!OidIsValid(blamed.index) || (is_passing && !OidIsValid(owner_rights_failed_function())))
+	if (!OidIsValid(blamed.index) || (is_passing && !OidIsValid(owner_privileges_failed_function())))
 		return false;
 	old_context = MemoryContextSwitchTo(TopMemoryContext);
 	failed = palloc(sizeof(FailedIndex));
 	*failed = blamed;
 	strlcpy(failed->reason, error->message, sizeof(failed->reason));
-	to_give_up = lappend(to_give_up, failed);
+	to_invalidate = lappend(to_invalidate, failed);
 	MemoryContextSwitchTo(old_context);
 	return true;
 }
@@ -334,8 +334,8 @@ void
 own_indexes_forget_blame(void)
 {
 	own_indexes_forget_error();
-	list_free_deep(to_give_up);
-	to_give_up = NIL;
+	list_free_deep(to_invalidate);
+	to_invalidate = NIL;
 }
 
 /* ---- after a resync, or the creation of an index ---- */
@@ -344,14 +344,14 @@ static bool
 is_own_index(Oid index_id)
 {
 	Relation	index = index_open(index_id, AccessShareLock);
-	bool		result = may_be_given_up(index);
+	bool		result = may_be_invalidated(index);
 
 	index_close(index, NoLock);
 	return result;
 }
 
 static void
-rebuild_or_give_up(Oid index, Relation table)
+rebuild_or_invalidate(Oid index, Relation table)
 {
 	Attempt		attempt;
 	FailedIndex *volatile failed = NULL;
@@ -366,17 +366,17 @@ rebuild_or_give_up(Oid index, Relation table)
 	{
 		ErrorData  *error;
 
-		if (error_is_transient(geterrcode()) && !OidIsValid(owner_rights_failed_function()))
+		if (error_is_transient(geterrcode()) && !OidIsValid(owner_privileges_failed_function()))
 			PG_RE_THROW();
 		error = attempt_failed(&attempt);
-		owner_rights_forget_failed_function();
+		owner_privileges_forget_failed_function();
 		failed = palloc0(sizeof(FailedIndex));
 		failed->index = index;
 		strlcpy(failed->reason, error->message, sizeof(failed->reason));
 	}
 	PG_END_TRY();
 	if (failed != NULL)
-		give_up_valid(failed, table);
+		invalidate_valid(failed, table);
 }
 
 static void
@@ -385,7 +385,7 @@ rebuild(Oid index, Relation table)
 	if (index_is_left_invalid(index))
 		index_leave_invalid(index, false);	/* the rows may violate it */
 	else if (is_own_index(index))
-		rebuild_or_give_up(index, table);
+		rebuild_or_invalidate(index, table);
 	else
 		rebuild_index(index);
 	CommandCounterIncrement();
@@ -398,8 +398,8 @@ own_indexes_rebuild(Oid relid, bool with_toast)
 	List	   *indexes;
 	ListCell   *cell;
 
-	foreach(cell, index_remains_of(relid))
-		index_remains_drop(((InvalidIndex *) lfirst(cell))->index);
+	foreach(cell, leftover_indexes_of(relid))
+		leftover_index_drop(((InvalidIndex *) lfirst(cell))->index);
 	indexes = RelationGetIndexList(table);
 	foreach(cell, indexes)
 		rebuild(lfirst_oid(cell), table);
@@ -410,7 +410,7 @@ own_indexes_rebuild(Oid relid, bool with_toast)
 }
 
 bool
-own_indexes_give_up_new(Oid index_id, const char *reason)
+own_indexes_invalidate_new(Oid index_id, const char *reason)
 {
 	Relation	table = table_open(IndexGetRelation(index_id, false), AccessShareLock);
 	FailedIndex failed = {.index = index_id};
@@ -418,7 +418,7 @@ own_indexes_give_up_new(Oid index_id, const char *reason)
 
 	strlcpy(failed.reason, reason, sizeof(failed.reason));
 	if (may_go)
-		give_up(&failed, table);
+		invalidate_index(&failed, table);
 	table_close(table, NoLock);
 	return may_go;
 }

@@ -32,7 +32,7 @@
 #include "utils/rel.h"
 
 #include "base/util/compat.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/wait.h"
 #include "tables/index_builder.h"
 #include "tables/pending_lists.h"
@@ -211,16 +211,16 @@ pending_list_merge(Oid table, Oid index_id)
 		index->rd_index->indisvalid && is_longer_than(index, 1))
 	{
 		GinState   *state = palloc(sizeof(GinState));
-		OwnerRights saved;
+		OwnerPrivileges saved;
 
 		/*
 		 * Not gin_clean_pending_list(), which goes on until the list is empty: it would follow apply
 		 * in ever smaller steps, and those cost several times as much for each entry.
 		 */
-		owner_rights_assume(&saved, index->rd_rel->relowner);
+		owner_privileges_assume(&saved, index->rd_rel->relowner);
 		initGinState(state, index);
 		ginInsertCleanup(state, false, true, false, NULL);
-		owner_rights_restore(&saved);
+		owner_privileges_restore(&saved);
 	}
 	relation_close(index, NoLock);
 }

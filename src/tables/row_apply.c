@@ -36,8 +36,8 @@
 #include "base/catalog/service_tables.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
-#include "base/util/owner_rights.h"
-#include "ipc/service_changes.h"
+#include "base/util/owner_privileges.h"
+#include "ipc/services/service_changes.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/sequences.h"
 #include "tables/apply_internal.h"
@@ -133,9 +133,9 @@ static void
 make_executor_state(OpenTable *table)
 {
 	TupleDesc	descriptor = RelationGetDescr(table->relation);
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
-	owner_rights_assume(&saved, table->owner);
+	owner_privileges_assume(&saved, table->owner);
 	table->estate = CreateExecutorState();
 	init_range_table(table->estate, table->relation);
 	table->result = makeNode(ResultRelInfo);
@@ -147,7 +147,7 @@ make_executor_state(OpenTable *table)
 	table->key_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->new_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->found_slot = table_slot_create(table->relation, &table->estate->es_tupleTable);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 }
 
 static OpenTable *
@@ -211,7 +211,7 @@ open_table(uint64 table_id, char expected_state)
 	table->table_id = table_id;
 	if (hashed_tables != NULL)
 		hash_table(table);
-	table->is_quarantined = replicated_table_by_id(table_id)->quarantined_index != 0 && !am_ahead_worker;
+	table->is_quarantined = replicated_table_by_id(table_id)->quarantined_index != 0 && !am_streaming_worker;
 	return table;
 }
 
@@ -386,9 +386,9 @@ static void
 change_row(OpenTable *table, WriteSetReader *reader, WriteSetOperation operation, ItemPointer tid)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
-	owner_rights_assume(&saved, table->owner);
+	owner_privileges_assume(&saved, table->owner);
 	if (tid != NULL)
 		delete_at(table, tid);
 	else if (operation == WRITESET_UPDATE)
@@ -398,7 +398,7 @@ change_row(OpenTable *table, WriteSetReader *reader, WriteSetOperation operation
 	else
 		insert_row(table, reader);
 	apply_note_row(NULL, NULL);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	CommandCounterIncrement();
 	changed_rows++;
 	ExecClearTuple(table->new_slot);
@@ -412,10 +412,10 @@ store_pending_rows(void)
 {
 	OpenTable  *table = run.table;
 	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
 	apply_note_relation(RelationGetRelid(table->relation));
-	owner_rights_assume(&saved, table->owner);
+	owner_privileges_assume(&saved, table->owner);
 	table_multi_insert(table->relation, run.rows, run.pending_rows, GetCurrentCommandId(true),
 					   table->insert_options, NULL);
 	for (int i = 0; i < run.pending_rows; i++)
@@ -426,7 +426,7 @@ store_pending_rows(void)
 		apply_note_row(NULL, NULL);
 		ExecDropSingleTupleTableSlot(run.rows[i]);
 	}
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	CommandCounterIncrement();
 	changed_rows += run.pending_rows;
 	run.pending_rows = 0;
@@ -466,11 +466,11 @@ add_pending_row(OpenTable *table, WriteSetReader *reader)
 	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
 	TupleTableSlot *row = MakeSingleTupleTableSlot(descriptor_of_run(table), &TTSOpsVirtual);
 	int			start = reader->data.cursor;
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
-	owner_rights_assume(&saved, table->owner);
+	owner_privileges_assume(&saved, table->owner);
 	writeset_read_row(reader, table->relation, row);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	MemoryContextSwitchTo(old_context);
 	run.rows[run.pending_rows++] = row;
 	run.pending_bytes += reader->data.cursor - start;

@@ -26,11 +26,11 @@
 #include "base/catalog/local_objects.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "tables/apply_internal.h"
 #include "tables/stand_in_indexes.h"
 
-/* Ends as the names of remains do, so a stand-in only has to become invalid to be dropped. */
+/* Ends as the names of leftovers do, so a stand-in only has to become invalid to be dropped. */
 #define STAND_IN_SUFFIX "standin_ccold"
 
 /* It must not keep the cluster from dropping a function, nor keep a foreign key alive. */
@@ -72,7 +72,7 @@ stand_in_keep(Oid index)
 {
 	Oid			relid = IndexGetRelation(index, false);
 	Relation	table;
-	OwnerRights saved;
+	OwnerPrivileges saved;
 	Oid			copy;
 
 	if (own_indexes_unbuilt(relid) == NIL || !can_stand_in(index))
@@ -80,10 +80,10 @@ stand_in_keep(Oid index)
 
 	/* If the statement is interrupted, all nodes must have an invalid index of that name. */
 	table = table_open(relid, NoLock);
-	owner_rights_assume(&saved, table->rd_rel->relowner);
+	owner_privileges_assume(&saved, table->rd_rel->relowner);
 	copy = index_concurrently_create_copy(table, index, get_rel_tablespace(index),
 										  choose_name(index, "ccnew"));
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	CommandCounterIncrement();
 	index_concurrently_swap(copy, index, choose_name(index, STAND_IN_SUFFIX));
 	CommandCounterIncrement();
@@ -108,7 +108,7 @@ stand_ins_of(Oid table)
 		Oid			index = ((Form_pg_index) GETSTRUCT((HeapTuple) lfirst(row)))->indexrelid;
 		const char *name = get_rel_name(index);
 
-		if (name != NULL && is_name_of_remains(name) && strstr(name, "_" STAND_IN_SUFFIX) != NULL &&
+		if (name != NULL && is_leftover_name(name) && strstr(name, "_" STAND_IN_SUFFIX) != NULL &&
 			object_is_local(RelationRelationId, index))
 			indexes = lappend_oid(indexes, index);
 	}
@@ -118,7 +118,7 @@ stand_ins_of(Oid table)
 List *
 stand_ins_unneeded(void)
 {
-	/* An unbuilt index has the flags that invalid_indexes.h describes.  So may remains. */
+	/* An unbuilt index has the flags that invalid_indexes.h describes.  So may leftovers. */
 	return internal_query_oids("SELECT c.oid FROM pg_seclabel AS l JOIN pg_class AS c ON c.oid = l.objoid"
 							   " JOIN pg_index AS i ON i.indexrelid = c.oid"
 							   " WHERE l.classoid = c.tableoid AND l.provider = '" LOCAL_OBJECT_PROVIDER "'"

@@ -26,7 +26,7 @@ extern List *stand_ins_of(Oid table);
 /* The OIDs of the stand-ins that are no longer needed. */
 extern List *stand_ins_unneeded(void);
 
-/* Turns those into remains (invalid_indexes.h).  Returns false if a table was locked. */
+/* Turns those into leftovers (invalid_indexes.h).  Returns false if a table was locked. */
 extern bool stand_ins_retire(void);
 
 #endif							/* QUORUM_STAND_IN_INDEXES_H */

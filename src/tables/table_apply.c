@@ -54,11 +54,11 @@
 #include "log/markers/stream_operations.h"
 #include "log/rows/type_labels.h"
 #include "log/rows/writeset_row.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "tables/apply_internal.h"
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
-#include "tables/namesakes.h"
+#include "tables/name_conflicts.h"
 #include "tables/table_definition.h"
 
 #define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
@@ -203,7 +203,7 @@ forget_table(const ReplicatedTable *table, bool leaves_copy)
 	replicated_table_forget_locally(table->table_id);
 	if (get_rel_name(relid) == NULL)
 		return;
-	number_shares_end(relid);
+	interleaving_end(relid);
 
 	/* A copy is dropped when replication begins again, which an extension's table cannot be. */
 	if (is_unfinished)
@@ -251,12 +251,12 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 			replicated_table_note_copying(relid, new_table->table_id, origin_node, true);
 		return;
 	}
-	is_in_use = OidIsValid(relid) && namesake_is_in_use(relid);
-	namesakes_free_part_names(new_table->schema_name, new_table->definition, relid);
+	is_in_use = OidIsValid(relid) && name_conflict_is_in_use(relid);
+	name_conflicts_free_part_names(new_table->schema_name, new_table->definition, relid);
 	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own || marking != NULL) : NULL;
 	if (OidIsValid(relid) && reason == NULL)
 		reason = prepare_rows(relid, new_table, marking, is_own);
-	was_here = OidIsValid(relid) && (reason == NULL || namesake_take_over(relid, new_table, reason, unfinished));
+	was_here = OidIsValid(relid) && (reason == NULL || name_conflict_take_over(relid, new_table, reason, unfinished));
 	if (was_here)
 	{
 		if (!new_table->has_local_parts)
@@ -324,7 +324,7 @@ leave_copy_to_apply_worker(const NewTable *new_table)
 {
 	Oid			relid = find_table(new_table);
 
-	if (am_ahead_worker && OidIsValid(relid) && !ConditionalLockRelationOid(relid, AccessExclusiveLock))
+	if (am_streaming_worker && OidIsValid(relid) && !ConditionalLockRelationOid(relid, AccessExclusiveLock))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("the existing copy of a table is left to the apply worker")));
@@ -403,9 +403,9 @@ activate_table(uint64 table_id, int64 row_count, uint64 log_index)
 				 errmsg("the copy of table \"%s\" has %lld rows instead of %lld",
 						RelationGetRelationName(relation), (long long) found_rows, (long long) row_count)));
 	table_close(relation, NoLock);
-	namesake_drop_spare_rows(relid);
+	name_conflict_drop_saved_rows(relid);
 	replicated_table_activate_locally(relid, table_id, row_count);
-	(void) number_shares_begin(relid);
+	(void) interleaving_begin(relid);
 	replicated_table_set_activated_index(table_id, log_index);
 }
 
@@ -504,9 +504,9 @@ truncate_files(List *relations, List *relids, bool restarts_identity)
 		if (RelationIsLogicallyLogged(relation))
 			decoded = lappend_oid(decoded, RelationGetRelid(relation));
 	}
-	remains = index_remains();
+	remains = leftover_indexes();
 	truncate_relations(relations, relids, decoded, restarts_identity);
-	index_remains_drop_rebuilt(remains);
+	leftover_indexes_drop_rebuilt(remains);
 }
 
 /*
@@ -570,7 +570,7 @@ table_apply_renew(Oid relid)
 {
 	Relation	relation = table_open(relid, AccessExclusiveLock);
 	Oid			toast_relid = relation->rd_rel->reltoastrelid;
-	List	   *remains = index_remains_of(relid);
+	List	   *remains = leftover_indexes_of(relid);
 	List	   *invalid = indexes_left_invalid(relation);
 	ListCell   *cell;
 
@@ -586,7 +586,7 @@ table_apply_renew(Oid relid)
 	pgstat_count_truncate(relation);
 	table_close(relation, NoLock);
 	CommandCounterIncrement();
-	index_remains_drop_rebuilt(remains);
+	leftover_indexes_drop_rebuilt(remains);
 	foreach(cell, invalid)
 		index_leave_invalid(lfirst_oid(cell), false);
 }

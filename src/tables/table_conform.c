@@ -18,7 +18,7 @@
 #include "utils/lsyscache.h"
 
 #include "base/util/internal_query.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/apply_internal.h"
@@ -169,7 +169,7 @@ drop_parts(const Conform *conform)
 
 		if (part->drop != NULL &&
 			(part->is_column ? !bms_is_member(i, kept_columns) : find_part(conform->wanted, part, 0) < 0))
-			owner_rights_watch(conform->role, run_statement, part->drop);
+			owner_privileges_watch(conform->role, run_statement, part->drop);
 	}
 }
 
@@ -184,7 +184,7 @@ add_parts(const Conform *conform, bool adds_columns)
 		const Part *part = lfirst(cell);
 
 		if (part->is_column == adds_columns && find_part(parts, part, 0) < 0)
-			owner_rights_watch(conform->role, run_statement, part->add);
+			owner_privileges_watch(conform->role, run_statement, part->add);
 	}
 }
 

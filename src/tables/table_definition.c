@@ -43,7 +43,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/run_sql.h"
 #include "tables/table_definition.h"
 
@@ -521,7 +521,7 @@ table_definition_run(const char *definition, const char *schema_name, const char
 	fix_text_settings();
 	read_definition(&creation, definition, pstrdup(schema_name), pstrdup(table_name));
 	creation.parts = parts;
-	owner_rights_watch(role_of_owner(creation.owner), make_table, &creation);
+	owner_privileges_watch(role_of_owner(creation.owner), make_table, &creation);
 	if (parts & DEFINITION_LOCAL_PARTS)
 	{
 		(void) table_revoke_privileges(creation.table);

@@ -19,8 +19,8 @@
 /*
  * Creates these parts of the table.  Its owner and grantees are those on the origin, as far as these
  * roles exist here.  If the owner does not, the table belongs to quorum_nobody, which has no privileges.
- * No code in the definition runs with more privileges than the owner has (owner_rights.h).  Raises an
- * error if the definition does anything but create that table.
+ * No code in the definition runs with more privileges than the owner has (owner_privileges.h).  Raises
+ * an error if the definition does anything but create that table.
  */
 extern void table_definition_run(const char *definition, const char *schema_name, const char *table_name,
 								 int parts);

@@ -18,7 +18,7 @@
 
 #include "base/util/attempt.h"
 #include "base/util/internal_query.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/relation_name.h"
 #include "tables/apply_internal.h"
 #include "tables/table_dependents.h"
@@ -149,7 +149,7 @@ table_try(void (*action) (void *argument), void *argument, bool keeps)
 	if (error != NULL && error_is_transient(error->sqlerrcode))
 		ReThrowError(error);
 	if (error != NULL)
-		owner_rights_forget_failed_function();
+		owner_privileges_forget_failed_function();
 	else if (keeps)
 		attempt_keep(&attempt);
 	else

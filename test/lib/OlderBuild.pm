@@ -106,7 +106,7 @@ sub _build
 	my $folder = PostgreSQL::Test::Utils::tempdir('older');
 	my $sources = getcwd();
 	_run('cp', '-r', "$sources/src", "$sources/extension", "$sources/Makefile", "$sources/pg_quorum.control", $folder);
-	my @objects = glob("$folder/src/*.o $folder/src/*/*.o $folder/src/*/*/*.o");
+	my @objects = glob("$folder/src/*.o $folder/src/*/*.o $folder/src/*/*/*.o $folder/src/*/*/*/*.o");
 	my @stale = grep { my $source = s/o\z/c/r; !$options{of} || !-e $source || _names($source, $options{of}) } @objects;
 	unlink(@stale);
 	_run('touch', grep { -e } @objects) if $options{of};

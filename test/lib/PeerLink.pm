@@ -50,7 +50,7 @@ sub frame
 	return $bytes . pack('N', crc32c($bytes));
 }
 
-# A frame with one report on how a node is, as src/ipc/node_report.c reads it.
+# A frame with one report on how a node is, as src/ipc/status/node_report.c reads it.
 sub report_frame
 {
 	my (%said) = @_;

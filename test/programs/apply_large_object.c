@@ -11,7 +11,7 @@
 #include "tables/apply_internal.h"
 #include "tables/large_object_apply.h"
 #include "tables/table_definition.h"
-#include "transaction/capture/large_objects.h"
+#include "transaction/capture/rows/large_objects.h"
 #include "transaction/sessions/writer.h"
 
 PG_MODULE_MAGIC;
@@ -20,7 +20,7 @@ PG_FUNCTION_INFO_V1(apply_large_object);
 bool		apply_is_tentative = false;
 
 bool
-writer_is_each_node(void)
+writer_is_multi_primary(void)
 {
 	return false;
 }

@@ -66,7 +66,7 @@ static bool
 try_request(bool is_damaged)
 {
 	ConfirmRequest request = {
-		.pieces = {.piece_group = GROUP, .piece_count = 2, .newest_pieces = {99, 98}},
+		.chunks = {.piece_group = GROUP, .piece_count = 2, .newest_pieces = {99, 98}},
 		.node_count = 2, .nodes = {2, 3}
 	};
 	LogItem		item;
@@ -76,8 +76,8 @@ try_request(bool is_damaged)
 	item = item_of_entry(is_damaged);
 	if (!confirm_request_read(&item, &request))
 		return false;
-	if (request.node_count != 2 || request.pieces.piece_count >= INDEX ||
-		request.pieces.newest_pieces[0] >= INDEX)
+	if (request.node_count != 2 || request.chunks.piece_count >= INDEX ||
+		request.chunks.newest_pieces[0] >= INDEX)
 		elog(ERROR, "a request out of bounds was accepted");
 	return true;
 }

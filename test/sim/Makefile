@@ -14,14 +14,14 @@ BUILD ?= $(ROOT)/build/sim
 CORE ?= $(ROOT)/src/consensus/core
 INCLUDES ?= $(ROOT)/src
 CC ?= cc
-SIM_CFLAGS := -std=gnu11 -O2 -g -Wall -Wextra -Wno-unused-parameter -DPIECE_GROUPS_CAPACITY=6 -DPIECE_GROUPS_DISTANCE=30000
+SIM_CFLAGS := -std=gnu11 -O2 -g -Wall -Wextra -Wno-unused-parameter -DCHUNK_GROUPS_CAPACITY=6 -DCHUNK_GROUPS_DISTANCE=30000
 SANITIZE_FLAGS := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
 SIM_SOURCES := $(sort $(wildcard *.c))
 CORE_SOURCES := $(sort $(wildcard $(CORE)/*.c))
 LOG ?= $(CORE)/../../log/entries
-LOG_SOURCES := $(LOG)/piece_groups.c
-HEADERS := $(wildcard *.h) $(wildcard $(CORE)/*.h) $(LOG)/piece_groups.h
+LOG_SOURCES := $(LOG)/chunk_groups.c
+HEADERS := $(wildcard *.h) $(wildcard $(CORE)/*.h) $(LOG)/chunk_groups.h
 objects = $(patsubst %.c,$(1)/sim_%.o,$(SIM_SOURCES)) $(patsubst $(CORE)/%.c,$(1)/core_%.o,$(CORE_SOURCES)) \
 	$(patsubst $(LOG)/%.c,$(1)/log_%.o,$(LOG_SOURCES))
 

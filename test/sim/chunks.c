@@ -1,13 +1,13 @@
 /*
- * pieces.c
- *	  Large transactions: groups of pieces and the last entry that names them, and a host that keeps its log for them.
+ * chunks.c
+ *	  Large transactions: groups of chunks and the last entry that names them, and a host that keeps its log for them.
  *
- * To the core they are values like any others.  What is put to the test is the rule by which every host finds the same groups (log/entries/piece_groups.h, the product's own
+ * To the core they are values like any others.  What is put to the test is the rule by which every host finds the same groups (log/entries/chunk_groups.h, the product's own
  * code), and up to where it may make a log state.  A node applies behind what it has delivered, and a crash throws back what it has applied.
  *
  * Invariants
- *	 1. verdicts_agree: whether a last entry has all of its pieces is the same on all nodes, whatever log state they began with.
- *	 2. pieces_are_held: whoever applies a last entry that has them all holds each piece behind its log state.
+ *	 1. verdicts_agree: whether a last entry has all of its chunks is the same on all nodes, whatever log state they began with.
+ *	 2. pieces_are_held: whoever applies a last entry that has them all holds each chunk behind its log state.
  *	 3. state_leads_on: of a donor's log there is a state from which it leads on to the tables that it gives away.
  */
 #include "sim.h"
@@ -16,44 +16,44 @@
 #define MARK_BYTES 8
 #define STAMP_BYTES 8
 
-typedef enum PieceKind
+typedef enum ChunkKind
 {
-	PIECE,
+	CHUNK,
 	GIVEN_UP,
 	LAST
-} PieceKind;
+} ChunkKind;
 
-typedef struct PieceValue
+typedef struct ChunkValue
 {
 	uint64_t	stamp;
 	char		mark[MARK_BYTES];
-	PieceKind	kind;
-	uint32_t	number;			/* of the piece; of the last entry: how many there are */
+	ChunkKind	kind;
+	uint32_t	number;			/* of the chunk; of the last entry: how many there are */
 	uint64_t	group;
 	PaxosSlot	slots[SIM_MAX_PIECES];	/* of the last entry: where they are */
-} PieceValue;
+} ChunkValue;
 
 static bool
-read_piece(const SimValue *value, PieceValue *piece)
+read_chunk(const SimValue *value, ChunkValue *piece)
 {
-	if (value->kind != PAXOS_VALUE_DATA || value->length != sizeof(PieceValue))
+	if (value->kind != PAXOS_VALUE_DATA || value->length != sizeof(ChunkValue))
 		return false;
-	memcpy(piece, value->bytes, sizeof(PieceValue));
+	memcpy(piece, value->bytes, sizeof(ChunkValue));
 	return memcmp(piece->mark, MARK, MARK_BYTES) == 0;
 }
 
 /* ---- clients ---- */
 
 static bool
-propose(Sim *sim, SimNode *node, PieceKind kind, uint32_t number)
+propose(Sim *sim, SimNode *node, ChunkKind kind, uint32_t number)
 {
-	PieceValue	piece = {.stamp = sim_random(sim), .mark = MARK, .kind = kind, .number = number, .group = node->bulk.group};
-	SimInput	input = {.kind = SIM_INPUT_PROPOSAL, .value_kind = PAXOS_VALUE_DATA, .length = sizeof(PieceValue)};
+	ChunkValue	piece = {.stamp = sim_random(sim), .mark = MARK, .kind = kind, .number = number, .group = node->bulk.group};
+	SimInput	input = {.kind = SIM_INPUT_PROPOSAL, .value_kind = PAXOS_VALUE_DATA, .length = sizeof(ChunkValue)};
 
 	if (kind == LAST)
 		memcpy(piece.slots, node->bulk.slots, sizeof(piece.slots));
 	input.bytes = malloc(input.length);
-	memcpy(input.bytes, &piece, sizeof(PieceValue));
+	memcpy(input.bytes, &piece, sizeof(ChunkValue));
 	if (sim_node_input(sim, node, input))
 		return true;
 	free(input.bytes);
@@ -75,41 +75,41 @@ sim_bulk_next(Sim *sim, SimNode *node)
 		bulk->group = 0;		/* or it was killed, and says nothing */
 	}
 	else if (bulk->proposed < bulk->wanted)
-		bulk->proposed += propose(sim, node, PIECE, bulk->proposed);
+		bulk->proposed += propose(sim, node, CHUNK, bulk->proposed);
 	else if (bulk->chosen == bulk->wanted && propose(sim, node, LAST, bulk->wanted))
 		bulk->group = 0;
 }
 
 /* ---- every node's view of the log ---- */
 
-/* False: it is a last entry without its pieces. */
+/* False: it is a last entry without its chunks. */
 bool
-sim_pieces_take(PieceGroups *groups, PaxosSlot slot, const SimValue *value)
+sim_chunks_take(ChunkGroups *groups, PaxosSlot slot, const SimValue *value)
 {
-	PieceValue	piece;
-	PieceGroupId id;
+	ChunkValue	piece;
+	ChunkGroupId id;
 
-	piece_groups_pass(groups, value->id.origin, value->id.incarnation, value->length);
-	if (!read_piece(value, &piece))
+	chunk_groups_pass(groups, value->id.origin, value->id.incarnation, value->length);
+	if (!read_chunk(value, &piece))
 		return true;
-	id = (PieceGroupId) {value->id.origin, value->id.incarnation, piece.group};
-	if (piece.kind == PIECE)
-		(void) piece_groups_add(groups, id, slot);
+	id = (ChunkGroupId) {value->id.origin, value->id.incarnation, piece.group};
+	if (piece.kind == CHUNK)
+		(void) chunk_groups_add(groups, id, slot);
 	else if (piece.kind == GIVEN_UP)
-		piece_groups_give_up(groups, id);
+		chunk_groups_cancel(groups, id);
 	else
-		return piece_groups_end(groups, id, piece.number) != 0;
+		return chunk_groups_end(groups, id, piece.number) != 0;
 	return true;
 }
 
 static void
-note_own_piece(SimNode *node, PaxosSlot slot, const SimValue *value)
+note_own_chunk(SimNode *node, PaxosSlot slot, const SimValue *value)
 {
-	PieceValue	piece;
+	ChunkValue	piece;
 	SimBulk    *bulk = &node->bulk;
 
-	if (value->id.origin != node->id || value->id.incarnation != node->incarnation || !read_piece(value, &piece) ||
-		piece.kind != PIECE || piece.group != bulk->group)
+	if (value->id.origin != node->id || value->id.incarnation != node->incarnation || !read_chunk(value, &piece) ||
+		piece.kind != CHUNK || piece.group != bulk->group)
 		return;
 	bulk->slots[piece.number] = slot;
 	bulk->chosen++;
@@ -119,9 +119,9 @@ static void
 apply(Sim *sim, SimNode *node, PaxosSlot slot)
 {
 	const SimSlot *state = sim_slot(sim, slot);
-	PieceValue	piece;
+	ChunkValue	piece;
 
-	if (!state->has_pieces || state->duplicate || !read_piece(&sim->values[state->chosen_value], &piece) || piece.kind != LAST)
+	if (!state->has_pieces || state->duplicate || !read_chunk(&sim->values[state->chosen_value], &piece) || piece.kind != LAST)
 		return;
 	sim->bulk_applied++;
 	for (uint32_t i = 0; i < piece.number; i++)
@@ -138,15 +138,15 @@ apply_up_to(Sim *sim, SimNode *node, PaxosSlot slot)
 
 /* The slot was delivered, and is no duplicate (value 0: nobody proposed it). */
 void
-sim_pieces_delivered(Sim *sim, SimNode *node, PaxosSlot slot, uint32_t value)
+sim_chunks_delivered(Sim *sim, SimNode *node, PaxosSlot slot, uint32_t value)
 {
 	SimSlot    *state = sim_slot(sim, slot);
-	bool		has_pieces = sim_pieces_take(&node->pieces, slot, &sim->values[value]);
+	bool		has_pieces = sim_chunks_take(&node->pieces, slot, &sim->values[value]);
 
 	sim_check(sim, !state->is_judged || state->has_pieces == has_pieces, "verdicts_agree", "slot and node", slot, node->id);
 	state->is_judged = true;
 	state->has_pieces = has_pieces;
-	note_own_piece(node, slot, &sim->values[value]);
+	note_own_chunk(node, slot, &sim->values[value]);
 }
 
 /* Sometimes, after a delivery. */
@@ -169,9 +169,9 @@ sim_tables_slot(Sim *sim, SimNode *node)
 /* ---- log states ---- */
 
 static PaxosSlot
-state_slot_of(const PieceGroups *groups, PaxosSlot slot)
+state_slot_of(const ChunkGroups *groups, PaxosSlot slot)
 {
-	PaxosSlot	first_piece = piece_groups_first_index(groups);
+	PaxosSlot	first_piece = chunk_groups_first_index(groups);
 
 	return first_piece != 0 ? first_piece - 1 : slot;
 }
@@ -198,7 +198,7 @@ sim_make_applied_durable(SimNode *node)
 
 /* At its start: tables as a crash left them, groups as the log state has them (NULL: none). */
 void
-sim_pieces_restart(SimNode *node, const PieceGroups *groups)
+sim_chunks_restart(SimNode *node, const ChunkGroups *groups)
 {
 	memset(&node->pieces, 0, sizeof(node->pieces));
 	if (groups != NULL)
@@ -209,7 +209,7 @@ sim_pieces_restart(SimNode *node, const PieceGroups *groups)
 
 /* With tables as of `slot`: a base that the log leads on from.  `base` is that of the slot itself. */
 PaxosSlot
-sim_state_for_tables(const PieceGroups *groups_at_slot, PaxosSlot slot)
+sim_state_for_tables(const ChunkGroups *groups_at_slot, PaxosSlot slot)
 {
 	return state_slot_of(groups_at_slot, slot);
 }

@@ -76,7 +76,7 @@ sim_propose_bytes(Sim *sim, SimNode *node, uint32_t length)
 	return false;
 }
 
-/* For what its own clients have been told of the host looks itself (ipc/turn.h).  All else it has to wait for. */
+/* For what its own clients have been told of the host looks itself (ipc/proposals/turn.h).  All else it has to wait for. */
 static PaxosSlot
 seen_elsewhere(const Sim *sim, const SimNode *node)
 {

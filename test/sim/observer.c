@@ -442,7 +442,7 @@ sim_observe_delivered(Sim *sim, SimNode *node, const PaxosChosen *chosen)
 		sim_check(sim, chosen->duplicate == state->duplicate, "effective_once", "duplicate or not, slot", chosen->duplicate,
 				  chosen->slot);
 	if (!chosen->duplicate)
-		sim_pieces_delivered(sim, node, chosen->slot, value);
+		sim_chunks_delivered(sim, node, chosen->slot, value);
 	sim_apply_some(sim, node);
 	if (value == 0)
 		return;

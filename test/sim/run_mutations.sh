@@ -35,7 +35,7 @@ copy_tree()
 {
 	mkdir -p "$work/$1/src/consensus/core" "$work/$1/src/log/entries" "$work/$1/test/sim"
 	cp -p "$root"/src/consensus/core/*.[ch] "$work/$1/src/consensus/core/"
-	cp -p "$root"/src/log/entries/piece_groups.[ch] "$work/$1/src/log/entries/"
+	cp -p "$root"/src/log/entries/chunk_groups.[ch] "$work/$1/src/log/entries/"
 	cp -p "$here"/*.[ch] "$here/Makefile" "$work/$1/test/sim/"
 }
 

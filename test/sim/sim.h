@@ -13,7 +13,7 @@
  *	snapshot.c		logs that begin late: trimmed journals, snapshots from a donor
  *	node.c			the host of one core: its loop, its effects, crash and restart
  *	clients.c		proposals, reads, configuration changes
- *	pieces.c		large transactions, and up to where a host may make a log state
+ *	chunks.c		large transactions, and up to where a host may make a log state
  *	faults.c		what goes wrong, and when
  *	values.c		every value that a client ever proposed
  *	observer.c		knows everything, and checks the protocol's invariants at each record, frame and delivery
@@ -38,7 +38,7 @@
 
 #include "consensus/core/base.h"
 #include "consensus/core/paxos.h"
-#include "log/entries/piece_groups.h"
+#include "log/entries/chunk_groups.h"
 
 #define SIM_MAX_NODES 9			/* node ids are 1 to 9 */
 #define SIM_MILLION 1000000u
@@ -233,7 +233,7 @@ typedef struct SimBase
 	PaxosSlot	slot;
 	PaxosConfig config;
 	PaxosOrigins origins;
-	PieceGroups pieces;
+	ChunkGroups pieces;
 	PaxosSlot	tables_slot;	/* of the tables that were copied with it; 0: none were */
 } SimBase;
 
@@ -334,9 +334,9 @@ typedef struct SimNode
 	PaxosSlot	delivered;
 	uint64_t	acknowledged;	/* of this incarnation */
 
-	/* pieces.c */
+	/* chunks.c */
 	SimBulk		bulk;
-	PieceGroups pieces;			/* behind what is delivered */
+	ChunkGroups pieces;			/* behind what is delivered */
 	PaxosSlot	applied;
 	PaxosSlot	applied_durable;	/* what a crash leaves of that */
 	PaxosSlot	state_target;
@@ -501,16 +501,16 @@ extern void sim_snapshot_needed(Sim *sim, SimNode *node, PaxosSlot first_held, u
 extern void sim_snapshot_capture(Sim *sim, SimNode *node, uint32_t from);
 extern void sim_snapshot_install(Sim *sim, SimNode *node);
 
-/* pieces.c */
+/* chunks.c */
 extern void sim_bulk_next(Sim *sim, SimNode *node);
-extern bool sim_pieces_take(PieceGroups *groups, PaxosSlot slot, const SimValue *value);
-extern void sim_pieces_delivered(Sim *sim, SimNode *node, PaxosSlot slot, uint32_t value);
+extern bool sim_chunks_take(ChunkGroups *groups, PaxosSlot slot, const SimValue *value);
+extern void sim_chunks_delivered(Sim *sim, SimNode *node, PaxosSlot slot, uint32_t value);
 extern void sim_apply_some(Sim *sim, SimNode *node);
 extern PaxosSlot sim_tables_slot(Sim *sim, SimNode *node);
 extern PaxosSlot sim_state_target(SimNode *node);
-extern PaxosSlot sim_state_for_tables(const PieceGroups *groups_at_slot, PaxosSlot slot);
+extern PaxosSlot sim_state_for_tables(const ChunkGroups *groups_at_slot, PaxosSlot slot);
 extern void sim_make_applied_durable(SimNode *node);
-extern void sim_pieces_restart(SimNode *node, const PieceGroups *groups);
+extern void sim_chunks_restart(SimNode *node, const ChunkGroups *groups);
 
 /* node.c */
 extern void sim_node_create(Sim *sim, uint32_t id, PaxosSlot config_slot, uint32_t config_value);

@@ -2,8 +2,9 @@
  * slow_readers.c
  *	  On each node a client backend that reads under the lease, and may stand still between any two of its steps (rule 12 of consensus/core/lease.c).
  *
- * It does what ipc/read_lease.c does: it looks at the lease, then at the index beside it, then at the clock.  Its pauses follow from the seed and the step alone, so
- * that the schedule is the same with and without it.
+ * It does what ipc/reads/read_lease.c does: it looks at the lease, then at the index beside it, then at the
+ * clock.  Its pauses follow from the seed and the step alone, so that the schedule is the same with and
+ * without it.
  *
  * Invariant
  *	1. stale_slow_reader: whoever finds the lease valid in the end has an index that covers all that was seen before he began.

@@ -81,7 +81,7 @@ base_take(Sim *sim, SimBase *base, PaxosSlot slot, uint32_t number)
 	base->slot = slot;
 	if (number != 0 && paxos_origins_note(&base->origins, value->id))
 		return;
-	(void) sim_pieces_take(&base->pieces, slot, value);
+	(void) sim_chunks_take(&base->pieces, slot, value);
 	if (number == 0 || value->kind != PAXOS_VALUE_CONFIG)
 		return;
 	paxos_config_decode(&base->config, value->bytes, value->length);
@@ -89,17 +89,17 @@ base_take(Sim *sim, SimBase *base, PaxosSlot slot, uint32_t number)
 }
 
 static bool
-same_groups(const PieceGroups *left, const PieceGroups *right)
+same_groups(const ChunkGroups *left, const ChunkGroups *right)
 {
 	bool		same = left->count == right->count && left->place == right->place;
 
 	for (uint32_t i = 0; same && i < left->count; i++)
 	{
-		const PieceGroup *a = &left->groups[i];
-		const PieceGroup *b = &right->groups[i];
+		const ChunkGroup *a = &left->groups[i];
+		const ChunkGroup *b = &right->groups[i];
 
 		same = a->id.origin == b->id.origin && a->id.incarnation == b->id.incarnation && a->id.number == b->id.number &&
-			a->piece_count == b->piece_count && a->first_index == b->first_index && a->newest_index == b->newest_index &&
+			a->chunk_count == b->chunk_count && a->first_index == b->first_index && a->newest_index == b->newest_index &&
 			a->newest_place == b->newest_place;
 	}
 	return same;
@@ -179,7 +179,7 @@ sim_restore_base(Sim *sim, SimNode *node)
 	uint8_t		bytes[BASE_BYTES_MAX];
 	size_t		length;
 
-	sim_pieces_restart(node, node->base != NULL ? &node->base->pieces : NULL);
+	sim_chunks_restart(node, node->base != NULL ? &node->base->pieces : NULL);
 	if (node->base == NULL)
 		return;
 	length = base_encode(node->base, bytes);

@@ -1,5 +1,5 @@
 /*
- * test_core_thrift.c
+ * test_core_thrifty.c
  *	  Members that a quorum can do without are asked a little later, and nobody waits for that.
  */
 #include "core_cluster.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "consensus/flow_rule.h"
-#include "ipc/flow_queue.h"
+#include "ipc/flow/flow_queue.h"
 #include "tap.h"
 
 #define CLIENTS 16

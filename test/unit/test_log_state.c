@@ -147,15 +147,15 @@ note(LogState *state, const TestEntry *made)
 		return 1;
 	if (state->index > FORMAT_3_FROM)
 	{
-		PieceGroups *pieces = state->certifier.pieces;
-		PieceGroupId group = {made->id.origin, made->id.incarnation, made->group > 4 ? made->group - 3 : made->group};
+		ChunkGroups *pieces = state->certifier.pieces;
+		ChunkGroupId group = {made->id.origin, made->id.incarnation, made->group > 4 ? made->group - 3 : made->group};
 
 		table_uses_begin(state->certifier.tables, state->index);
-		piece_groups_pass(pieces, made->id.origin, made->id.incarnation, made->entry.key_count);
+		chunk_groups_pass(pieces, made->id.origin, made->id.incarnation, made->entry.key_count);
 		if (made->group > 4)
-			return 1 + piece_groups_end(pieces, group, 1);
-		if (made->group > 0 && piece_groups_add(pieces, group, state->index))
-			return 1 + piece_groups_first_index(pieces);
+			return 1 + chunk_groups_end(pieces, group, 1);
+		if (made->group > 0 && chunk_groups_add(pieces, group, state->index))
+			return 1 + chunk_groups_first_index(pieces);
 	}
 	certify(&state->certifier, &made->entry, &verdict);
 	if (verdict.reason == CERTIFIER_APPLY)

@@ -89,10 +89,10 @@ test_passing_on(void)
 
 	begin();
 	now.other_count = 1;
-	ok(passes_on_after(&start, 0) == 0 && passes_on_after(&start, SUCCESSOR_PATIENCE_MS - 1) == 0,
+	ok(passes_on_after(&start, 0) == 0 && passes_on_after(&start, SUCCESSOR_TIMEOUT_MS - 1) == 0,
 	   "a new leader gets time to catch up");
 	ok(passes_on_after(&start, 1) == OTHER, "then it passes the role on");
-	ok(passes_on_after(&start, 2 * SUCCESSOR_PATIENCE_MS - 1) == 0 && passes_on_after(&start, 1) == OTHER,
+	ok(passes_on_after(&start, 2 * SUCCESSOR_TIMEOUT_MS - 1) == 0 && passes_on_after(&start, 1) == OTHER,
 	   "if that fails, it waits twice as long");
 	others[0].applied_index = 199;
 	ok(passes_on_after(&start, 60000) == 0, "not to a node that could not take writes either");

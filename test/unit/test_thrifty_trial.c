@@ -1,8 +1,8 @@
 /*
- * test_thrift_trial.c
+ * test_thrifty_trial.c
  *	  The leader asks a quorum first where commits wait less for it, and finds out by itself.
  */
-#include "consensus/thrift_trial.h"
+#include "consensus/thrifty_trial.h"
 #include "tap.h"
 
 #define MS 1000
@@ -11,7 +11,7 @@
 
 typedef struct Load
 {
-	ThriftTrial trial;
+	ThriftyTrial trial;
 	int64_t		now_us;
 	uint64_t	commits;
 	uint64_t	waited_us;
@@ -37,7 +37,7 @@ run_for(Load *load, int64_t duration_us, uint64_t thrifty_us, uint64_t all_us)
 		load->waited_us += wait_us;
 		load->now_us += (int64_t) wait_us;
 		thrifty_time_us += load->is_thrifty ? (int64_t) wait_us : 0;
-		load->is_thrifty = thrift_trial_run(&load->trial, load->now_us, load->commits, load->waited_us);
+		load->is_thrifty = thrifty_trial_run(&load->trial, load->now_us, load->commits, load->waited_us);
 	}
 	return (int) (100 * thrifty_time_us / duration_us);
 }
@@ -71,7 +71,7 @@ all_are_asked_where_there_is_little_to_do(void)
 	ok(run_for(&load, 10 * SECOND, 10 * MS, 20 * MS) == 0, "a few commits ask all");
 	(void) run_for(&load, 2 * SECOND, 400, 500);
 	load.now_us += SECOND;
-	ok(!thrift_trial_run(&load.trial, load.now_us, load.commits, load.waited_us), "and so does the first one after a pause");
+	ok(!thrifty_trial_run(&load.trial, load.now_us, load.commits, load.waited_us), "and so does the first one after a pause");
 	ok(run_for(&load, 100 * MS, 400, 500) > 80, "many commits behind it ask a quorum first again at once");
 }
 

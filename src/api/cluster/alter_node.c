@@ -33,7 +33,7 @@
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 
-#define LEADER_PATIENCE_MS 5000		/* an election takes less */
+#define LEADER_TIMEOUT_MS 5000		/* an election takes less */
 #define CHANGE_TIMEOUT_MS 60000
 #define RETRY_MS 200
 #define STATUS_INTERVAL_MS 20
@@ -87,7 +87,7 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("conninfo is already used by node \"%s\"", status->members[i].node_name),
 					 errhint("Give the host and port at which node \"%s\" itself is reached.", member->node_name)));
-	trial = link_try_patiently(conninfo, member->node_name);
+	trial = link_try_with_retries(conninfo, member->node_name);
 	if (trial.result == LOGIN_FAILS)
 		name = name_at(conninfo, "the server at the new address", &instance_id);
 	if (trial.result == LOGIN_NO_ANSWER)
@@ -281,7 +281,7 @@ change_by_log(uint32 node_id)
 {
 	char	   *sql = psprintf("SELECT quorum.request_address($1, %s)", quote_literal_cstr(new_conninfo));
 	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
-	Deadline	leader_deadline = deadline_in_ms(LEADER_PATIENCE_MS);
+	Deadline	leader_deadline = deadline_in_ms(LEADER_TIMEOUT_MS);
 	bool		was_asked = false;
 	ErrorData  *why_not = NULL;
 

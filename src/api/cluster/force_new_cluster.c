@@ -23,9 +23,9 @@
 #include "base/node/generation.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 

@@ -25,7 +25,7 @@
 #include "utils/lsyscache.h"
 
 #include "api/cluster/membership.h"
-#include "api/cluster/one_writer.h"
+#include "api/cluster/set_writes.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
@@ -110,7 +110,7 @@ quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 	refuse_new_database();
 	replicated_tables_visit(check_table);
 	writes = choose_write_mode(text_to_cstring(PG_GETARG_TEXT_PP(2)));
-	one_writer_check_mode(writes);
+	set_writes_check_mode(writes);
 	if (writes == WRITES_ANY && instance_is_replicated())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -118,7 +118,7 @@ quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 				 errhint("Call the function with writes => 'leader'.")));
 	create_first_node(node_name, conninfo, first_log_index());
 	if (writes != WRITES_ANY)
-		one_writer_set(writes);
+		set_writes(writes);
 	ereport(NOTICE, (errmsg("the write mode of the new cluster is \"%s\"", writes_mode_name(writes))));
 	PG_RETURN_VOID();
 }

@@ -19,15 +19,15 @@
 #include "base/node/log_format.h"
 #include "base/node/member_change.h"
 #include "base/util/wait.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "transaction/capture/capture.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 
-#define LEADER_PATIENCE_MS 30000
+#define LEADER_TIMEOUT_MS 30000
 #define RETRY_MS 200
-#define POSITION_PATIENCE_MS 10000
+#define POSITION_TIMEOUT_MS 10000
 #define POSITION_POLL_MS 10
 #define LONGEST_HOLD_DAYS 365
 
@@ -73,7 +73,7 @@ carry_out(const MemberChange *change)
 {
 	char	   *sql = psprintf("SELECT quorum.request_log_hold($1, " INT64_FORMAT ")", change->hold_us);
 	LeaderRequest request = {propose_change, change, sql, change->node_name};
-	Deadline	deadline = deadline_in_ms(LEADER_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(LEADER_TIMEOUT_MS);
 	ErrorData  *why_not = NULL;
 	uint64		read_index;
 
@@ -98,7 +98,7 @@ carry_out(const MemberChange *change)
 static void
 wait_for_position(void)
 {
-	Deadline	deadline = deadline_in_ms(POSITION_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(POSITION_TIMEOUT_MS);
 	uint64		index = instance_is_replicated() ? turn_applied_index() : Min(turn_highest_committed(), 1);
 
 	while (index > 0 && !turn_is_recorded(index) &&

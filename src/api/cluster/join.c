@@ -35,10 +35,10 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/progress.h"
 #include "base/util/wait.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
-#include "log/sequences/number_shares.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "log/sequences/interleaving.h"
 #include "schema/databases/database_files.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
@@ -432,7 +432,7 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 static void
 wait_for_own_sequences(void)
 {
-	while (number_shares_are_joining())
+	while (interleaving_is_joining())
 	{
 		refuse_failed_apply();
 		shmem_wake_apply();		/* it skips a table that is locked, and then sleeps */

@@ -214,7 +214,7 @@ is_known_here(const char *table_id)
  * comes from this one (but see refuse_other_history).
  */
 static void
-check_remains(PeerConnection *leader)
+check_common_tables(PeerConnection *leader)
 {
 	PeerResult *tables;
 
@@ -547,7 +547,7 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 	check_key_collations(leader);
 	has_lineage = !is_new && physical_copy_check_lineage(leader);
 	if (!is_new && !has_lineage)
-		check_remains(leader);
+		check_common_tables(leader);
 	if (has_schemas && !is_new)
 		needs_copy = lacks_replicated_schema(leader, keep_rows) || physical_copy_position() == 0;
 	if (has_schemas)

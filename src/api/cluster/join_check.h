@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "ipc/rows_to_keep.h"
+#include "ipc/apply/rows_to_keep.h"
 #include "transaction/remote/peer_query.h"
 
 /*

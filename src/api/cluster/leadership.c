@@ -20,8 +20,8 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/office.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/status/known_nodes.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -238,7 +238,7 @@ wait_for_end_of_term(uint32 own_id)
 {
 	NodeStatus	status;
 
-	while (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE)
+	while (pg_atomic_read_u64(&LeaderTermShmem->held_index) != NO_LEADER_TERM)
 	{
 		shmem_get_status(&status);
 		if (status.leader_id == own_id)

@@ -42,12 +42,12 @@
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
-#include "ipc/office.h"
-#include "ipc/position.h"
-#include "ipc/position_ring.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
-#include "log/sequences/number_shares.h"
+#include "ipc/positions/position.h"
+#include "ipc/positions/position_ring.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "log/sequences/interleaving.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_stage.h"
@@ -55,7 +55,7 @@
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"
-#include "transaction/sessions/passed_over.h"
+#include "transaction/sessions/report_standby.h"
 #include "transaction/sessions/writer.h"
 
 #define WORKER_TIMEOUT_MS 30000
@@ -138,8 +138,8 @@ describe_departure(bool is_rejoining)
 	const FormerMember *earlier;
 	ListCell   *cell;
 
-	record->is_passed_over = pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER ||
-		database_is_passed_over();
+	record->must_report_standby = pg_atomic_read_u32(&LeaderTermShmem->writes) == WRITES_LEADER ||
+		database_reports_standby();
 	record->is_rejoining = is_rejoining;
 	record->has_whole_databases = database_is_replicated();
 	note_database(record, MyDatabaseId, 0);
@@ -300,7 +300,7 @@ forget_table(Oid relid)
 	if (table == NULL)
 		return;
 	replicated_table_forget_locally(table->table_id);
-	number_shares_end(relid);
+	interleaving_end(relid);
 }
 
 /* Schemas first: what changes their tables would be for all nodes. */
@@ -401,8 +401,8 @@ leave(bool force, bool to_rejoin)
 		restart_workers();
 
 	/* Clients that found the primary here must not go on to write to the ordinary tables. */
-	if (record != NULL && record->is_passed_over)
-		office_end_other_writers();
+	if (record != NULL && record->must_report_standby)
+		leader_term_end_other_writers();
 	XactReadOnly = false;		/* as transactions begin where another node was the one writer */
 	anchor_drop_with_cluster_slots();
 	subscriptions_stop();
@@ -442,7 +442,7 @@ quorum_leave_cluster(PG_FUNCTION_ARGS)
 	ereport(NOTICE,
 			(errmsg("this server no longer belongs to a cluster"),
 			 errdetail("The replicated tables keep their rows and are now ordinary tables."),
-			 former_member_is_passed_over() ?
+			 former_member_reports_standby() ?
 			 errhint("Clients that look for the primary pass this server over. To end that, take it out "
 					 "of their host lists and call quorum.release_server().") : 0));
 	PG_RETURN_VOID();

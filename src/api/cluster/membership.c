@@ -25,7 +25,7 @@
 #include "utils/timestamp.h"
 
 #include "api/cluster/membership.h"
-#include "api/cluster/one_writer.h"
+#include "api/cluster/set_writes.h"
 #include "base/node/generation.h"
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
@@ -34,7 +34,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
-#include "ipc/office.h"
+#include "ipc/proposals/leader_term.h"
 #include "transaction/remote/node_check.h"
 
 #define LEADERSHIP_TIMEOUT_MS 10000
@@ -205,7 +205,7 @@ create_first_node(const char *node_name, const char *conninfo, uint64 after_inde
 	identity.config_bytes = config.data;
 	identity.config_length = config.len;
 	adopt_identity(&identity);
-	office_admit_sessions();
+	leader_term_admit_sessions();
 
 	wait_until_leader();
 	ereport(NOTICE, (errmsg("node \"%s\" is the first member and the leader of a new cluster", node_name)));
@@ -233,6 +233,6 @@ quorum_create_cluster_1_1(PG_FUNCTION_ARGS)
 
 	create_cluster(text_to_cstring(PG_GETARG_TEXT_PP(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)));
 	if (writes != WRITES_ANY)
-		one_writer_set(writes);
+		set_writes(writes);
 	PG_RETURN_VOID();
 }

@@ -3,8 +3,8 @@
  *	  Joining from a physical copy; see the header.
  *
  * Such a copy is in the state of its source after a crash: the position rows say exactly which
- * entries it contains, also if commits were out of log order (ipc/position_ring.h).  What it lacks is
- * the journal, and with it the certifier's memory, without which it could not judge the later
+ * entries it contains, also if commits were out of log order (ipc/positions/position_ring.h).  What it
+ * lacks is the journal, and with it the certifier's memory, without which it could not judge the later
  * entries.  So it asks the leader for the log snapshot at its own index, and starts from that like a
  * node that has just made a logical copy (consensus/recovery.c).  No row is read.
  *
@@ -35,14 +35,14 @@
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
-#include "ipc/position.h"
+#include "ipc/positions/position.h"
 #include "log/entries/log_state_file.h"
 #include "log/sequences/sequence_reserves.h"
 #include "replica/subscriptions/registry.h"
 #include "schema/databases/database_job.h"
 #include "schema/databases/database_stage.h"
 
-#define SLOT_PATIENCE_MS 10000
+#define SLOT_TIMEOUT_MS 10000
 
 #define START_OVER_HINT "Take a new copy of a member. Alternatively, " REJOIN_HINT
 
@@ -278,7 +278,7 @@ advance_sequences_in(Oid database, const char *name)
 	ErrorData  *error = database_job_run(&(DatabaseJob) {
 		.database = database,
 		.function = sequence_reserves_skip,
-		.slot_patience_ms = SLOT_PATIENCE_MS
+		.slot_timeout_ms = SLOT_TIMEOUT_MS
 	});
 
 	if (error != NULL)

@@ -38,7 +38,7 @@ extern bool physical_copy_check_lineage(PeerConnection *leader);
 extern bytea *physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name,
 											bool may_compare, bool *replays_log);
 
-/* Before a copy joins from the log: its source may have drawn values since, which the log does not show. */
+/* Before a copy joins from the log: its source may have used sequence values since, which the log does not show. */
 extern void physical_copy_advance_sequences(void);
 
 /* For any join, before the identity is written.  NULL removes what an earlier attempt has left. */

@@ -35,7 +35,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
 #include "replica/resync/missed_ddl.h"
-#include "tables/namesakes.h"
+#include "tables/name_conflicts.h"
 #include "tables/table_dependents.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"

@@ -17,7 +17,7 @@
 #include "api/cluster/membership.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/util/wait.h"
-#include "ipc/resync_state.h"
+#include "ipc/apply/resync_state.h"
 #include "replica/resync/resync.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"

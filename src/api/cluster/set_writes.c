@@ -1,5 +1,5 @@
 /*
- * one_writer.c
+ * set_writes.c
  *	  quorum.set_writes(), and the functions for clients, poolers and health checks: is_writer(),
  *	  is_ready() and connection_string().
  *
@@ -19,16 +19,16 @@
 
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
-#include "api/cluster/one_writer.h"
+#include "api/cluster/set_writes.h"
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/wait.h"
-#include "ipc/flow_control.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -68,7 +68,7 @@ writes_mode_name(WritesMode writes)
 
 /* Its DDL locks rely on the lock group of the one apply worker, which is in the home database. */
 void
-one_writer_check_mode(WritesMode writes)
+set_writes_check_mode(WritesMode writes)
 {
 	if (writes == WRITES_ANY && instance_is_replicated())
 		ereport(ERROR,
@@ -82,7 +82,7 @@ request_writes_here(uint32 writes)
 {
 	MemberChange change = {.kind = MEMBER_SET_WRITES, .writes = (WritesMode) writes};
 
-	one_writer_check_mode(change.writes);
+	set_writes_check_mode(change.writes);
 	require_leadership();
 	gate_check_may_write();
 	require_log_format(LOG_FORMAT_ONE_WRITER, "does not support single-primary mode");
@@ -104,12 +104,12 @@ quorum_request_writes(PG_FUNCTION_ARGS)
 static bool
 is_in_force(WritesMode writes)
 {
-	return pg_atomic_read_u32(&OfficeShmem->writes) == (uint32) writes &&
-		(writes == WRITES_ANY || pg_atomic_read_u32(&OfficeShmem->is_settled) != 0);
+	return pg_atomic_read_u32(&LeaderTermShmem->writes) == (uint32) writes &&
+		(writes == WRITES_ANY || pg_atomic_read_u32(&LeaderTermShmem->is_settled) != 0);
 }
 
 void
-one_writer_set(WritesMode writes)
+set_writes(WritesMode writes)
 {
 	Deadline	deadline = deadline_in_ms(CHANGE_TIMEOUT_MS);
 	Deadline	next_request = 0;
@@ -126,7 +126,7 @@ one_writer_set(WritesMode writes)
 					 errmsg("the change is not in force on this node within %d seconds", CHANGE_TIMEOUT_MS / 1000),
 					 errhint("Check quorum.status, and call the function again if the change has not taken effect.")));
 		}
-		if (deadline_has_passed(next_request) && pg_atomic_read_u32(&OfficeShmem->writes) != (uint32) writes)
+		if (deadline_has_passed(next_request) && pg_atomic_read_u32(&LeaderTermShmem->writes) != (uint32) writes)
 		{
 			(void) leader_try(request_writes_here, "SELECT quorum.request_writes($1)", (uint32) writes, &why_not);
 			next_request = deadline_in_ms(ASK_AGAIN_MS);
@@ -143,10 +143,10 @@ quorum_set_writes(PG_FUNCTION_ARGS)
 	NodeIdentity identity;
 
 	require_membership(&identity);
-	one_writer_check_mode(writes);
+	set_writes_check_mode(writes);
 	gate_check_may_write();
 	writer_outlive_change();
-	one_writer_set(writes);
+	set_writes(writes);
 	PG_RETURN_VOID();
 }
 
@@ -159,8 +159,8 @@ quorum_is_writer(PG_FUNCTION_ARGS)
 		PG_RETURN_BOOL(false);
 	PG_RETURN_BOOL(pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
 				   pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 &&
-				   (pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER ||
-					pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE));
+				   (pg_atomic_read_u32(&LeaderTermShmem->writes) != WRITES_LEADER ||
+					pg_atomic_read_u64(&LeaderTermShmem->held_index) != NO_LEADER_TERM));
 }
 
 Datum

@@ -1,9 +1,9 @@
 /*
- * one_writer.h
+ * set_writes.h
  *	  The write mode of the cluster: single-primary or multi-primary.  Runs in client backends.
  */
-#ifndef QUORUM_ONE_WRITER_H
-#define QUORUM_ONE_WRITER_H
+#ifndef QUORUM_SET_WRITES_H
+#define QUORUM_SET_WRITES_H
 
 #include "postgres.h"
 
@@ -14,9 +14,9 @@ extern WritesMode writes_mode_of(const char *text);
 extern const char *writes_mode_name(WritesMode writes);
 
 /* Sets the write mode, and returns once it is in effect on this node. */
-extern void one_writer_set(WritesMode writes);
+extern void set_writes(WritesMode writes);
 
 /* Raises an error if this node cannot be in that mode. */
-extern void one_writer_check_mode(WritesMode writes);
+extern void set_writes_check_mode(WritesMode writes);
 
-#endif							/* QUORUM_ONE_WRITER_H */
+#endif							/* QUORUM_SET_WRITES_H */

@@ -28,7 +28,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
 #include "replica/apply/operations.h"

@@ -16,7 +16,7 @@
 #include "utils/pg_lsn.h"
 
 #include "cdc/slots/anchor.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/markers/markers.h"
 #include "log/markers/positions.h"
 #include "transaction/reads/read_barrier.h"

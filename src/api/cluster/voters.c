@@ -24,17 +24,17 @@
 #include "api/cluster/removal.h"
 #include "base/node/log_format.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_verdict.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_readiness.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
 #define CHANGE_TIMEOUT_MS 60000
-#define CATCH_UP_PATIENCE_MS 5000	/* with the next one, less than a node waits for a reply */
-#define LEADER_PATIENCE_MS 3000
+#define CATCH_UP_TIMEOUT_MS 5000	/* with the next one, less than a node waits for a reply */
+#define LEADER_TIMEOUT_MS 3000
 #define CAUGHT_UP_MS 1000			/* the largest replication lag of a new voter */
 #define RETRY_MS 200
 #define STATUS_INTERVAL_MS 20
@@ -134,7 +134,7 @@ require_fit_learners(NodeStatus *status, const MemberChange *change)
 {
 	int64		began_us = monotonic_us();
 	uint64		chosen_index = turn_chosen_index();
-	Deadline	deadline = deadline_in_ms(CATCH_UP_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(CATCH_UP_TIMEOUT_MS);
 
 	for (;;)
 	{
@@ -165,7 +165,7 @@ require_fit_learners(NodeStatus *status, const MemberChange *change)
 static void
 switch_over(void)
 {
-	Deadline	deadline = deadline_in_ms(LEADER_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(LEADER_TIMEOUT_MS);
 
 	leader_request_transfer(0);
 	while (!deadline_has_passed(deadline))
@@ -239,7 +239,7 @@ is_known(const NodeStatus *status, const MemberChange *change, uint64 index)
 static void
 wait_until_known(NodeStatus *status, const MemberChange *change)
 {
-	Deadline	deadline = deadline_in_ms(LEADER_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(LEADER_TIMEOUT_MS);
 	uint64		index = status->config_index;
 
 	while (!is_known(status, change, index))
@@ -339,7 +339,7 @@ warn_of_verdict(const MemberState *member)
 
 	for (int i = 0; i < count; i++)
 	{
-		NodeVerdict verdict = node_verdict(&nodes[i].report);
+		NodeReadiness verdict = node_readiness(&nodes[i].report);
 
 		if (nodes[i].report.node_id == member->node_id && verdict.rank > 0)
 			ereport(WARNING,

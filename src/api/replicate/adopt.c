@@ -32,7 +32,7 @@
 #include "schema/dump/adoption.h"
 #include "transaction/capture/capture.h"
 
-#define TABLES_AT_ONCE 16
+#define TABLES_PER_BATCH 16
 
 PG_FUNCTION_INFO_V1(quorum_adopt_database);
 
@@ -152,7 +152,7 @@ try_and_commit(Backoff *backoff, void (*action) (void *argument), void *argument
 typedef struct Batch
 {
 	List	   *tables;			/* Oid: all that are still to do */
-	List	   *busy;			/* Oid: those of the first TABLES_AT_ONCE that were skipped */
+	List	   *busy;			/* Oid: those of the first TABLES_PER_BATCH that were skipped */
 } Batch;
 
 /* Waits only for the first table, so it never holds one table while it waits for another. */
@@ -168,7 +168,7 @@ create_some_triggers(void *argument)
 	refuse_obstacle();
 	short_lock_relations(list_make1_oid(linitial_oid(batch->tables)), ShareRowExclusiveLock);
 	batch->busy = NIL;
-	for (int i = 0; i < Min(list_length(batch->tables), TABLES_AT_ONCE); i++)
+	for (int i = 0; i < Min(list_length(batch->tables), TABLES_PER_BATCH); i++)
 	{
 		Oid			relid = list_nth_oid(batch->tables, i);
 
@@ -199,7 +199,7 @@ create_all_triggers(void)
 
 		while (!try_and_commit(&backoff, create_some_triggers, &batch))
 			;
-		batch.tables = list_delete_first_n(batch.tables, Min(list_length(batch.tables), TABLES_AT_ONCE));
+		batch.tables = list_delete_first_n(batch.tables, Min(list_length(batch.tables), TABLES_PER_BATCH));
 		batch.tables = list_concat(batch.tables, batch.busy);
 	}
 }

@@ -30,8 +30,8 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "schema/common/schema_tables.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_extension.h"
@@ -43,7 +43,7 @@
 #include "transaction/sessions/writer.h"
 
 #define ADOPTIONS_LOCK 0x5141	/* a sub-ID that PostgreSQL itself never locks */
-#define POSITION_PATIENCE_MS 5000
+#define POSITION_TIMEOUT_MS 5000
 #define POLL_MS 10
 #define RETRY_MS 1000
 #define RETRY_AFTER_FAILURE_MS 10000
@@ -80,7 +80,7 @@ report_lag(void)
 static void
 await_home_position(Oid database)
 {
-	Deadline	deadline = deadline_in_ms(POSITION_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(POSITION_TIMEOUT_MS);
 	uint64		index = database_stage_index(database);
 
 	while (index > 0 && !(turn_is_initialised() && turn_is_recorded(index)))
@@ -96,7 +96,7 @@ cancel_adoption(Oid database)
 	/* The transaction that ends the adoption holds the lock.  It may have left its entry behind. */
 	database_stage_lock(database);
 	gate_put_fence_of_nothing();
-	if (!read_wait_until_applied(turn_chosen_index(), POSITION_PATIENCE_MS))
+	if (!read_wait_until_applied(turn_chosen_index(), POSITION_TIMEOUT_MS))
 		report_lag();
 	AcceptInvalidationMessages();
 	InvalidateCatalogSnapshot();
@@ -226,7 +226,7 @@ tend_database(void)
 	{
 		/* Until it ends, this node may become the leader. */
 		upkeep_request(RETRY_MS);
-		if (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE && instance_lock_adoptions(false))
+		if (pg_atomic_read_u64(&LeaderTermShmem->held_index) != NO_LEADER_TERM && instance_lock_adoptions(false))
 			cancel_adoption(database);
 	}
 	worker_commit_transaction();

@@ -19,7 +19,7 @@
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/peer_query.h"
 
-#define SLOT_PATIENCE_MS 30000
+#define SLOT_TIMEOUT_MS 30000
 
 /* Node IDs are assigned in the order of joins, so this node has created the cluster. */
 #define FIRST_NODE_ID 1
@@ -135,7 +135,7 @@ examine_own(const char *name)
 	error = database_job_run(&(DatabaseJob) {
 		.database = copy->oid,
 		.function = check_written,
-		.slot_patience_ms = SLOT_PATIENCE_MS
+		.slot_timeout_ms = SLOT_TIMEOUT_MS
 	});
 	if (error != NULL && error->sqlerrcode != ERRCODE_NO_DATA_FOUND)
 		ereport(ERROR, (errcode(error->sqlerrcode), errmsg_internal("%s", error->message)));

@@ -26,7 +26,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/verify_large_objects.h"
 #include "transaction/remote/peer_query.h"

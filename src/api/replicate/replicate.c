@@ -48,16 +48,16 @@
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
-#include "log/entries/piece.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
+#include "log/entries/chunk.h"
 #include "log/entries/writeset.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "tables/existing_copy.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -381,7 +381,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id)
 
 		table_needs_hold(table_needs(lfirst_oid(cell)));
 		table->table_id = replicated_table_draw_id(own_node_id);
-		if (log_format_in_force() >= LOG_FORMAT_PIECES)
+		if (log_format_in_force() >= LOG_FORMAT_CHUNKS)
 			table_copy_reserve_name(relation, table->table_id);
 		check_not_replicated(relation, own_node_id);
 		check_table_is_replicable(relation, relation_ids);
@@ -475,7 +475,7 @@ quorum_replicate(PG_FUNCTION_ARGS)
 		node_with_old_extension(nodes) == NULL)
 		mark_together(nodes, &marking, relation_ids);
 	else
-		mark_alone(nodes, linitial(marking.tables), relation_id, format >= LOG_FORMAT_PIECES, base);
+		mark_alone(nodes, linitial(marking.tables), relation_id, format >= LOG_FORMAT_CHUNKS, base);
 	PG_RETURN_VOID();
 }
 
@@ -623,7 +623,7 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 	relation_close(relation, NoLock);	/* locked, but not open: or else its triggers could not be dropped */
 	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
 	replicated_table_forget_locally(table.table_id);
-	number_shares_end(relation_id);
+	interleaving_end(relation_id);
 	catalog_bracket_close(&bracket);
 	capture_add_control(control.data, control.len, table.table_id, relation_id);
 	subscriptions_require_replicated_tables();

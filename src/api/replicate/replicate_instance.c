@@ -40,7 +40,7 @@
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/worker_step.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_extension.h"
 #include "schema/databases/database_stage.h"
@@ -49,7 +49,7 @@
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
-#define SLOT_PATIENCE_MS 30000
+#define SLOT_TIMEOUT_MS 30000
 
 PG_FUNCTION_INFO_V1(quorum_replicate_instance);
 
@@ -173,7 +173,7 @@ static void
 run(Oid database, void (*function) (void), const Adoption *adoption)
 {
 	ErrorData  *error = database_job_run(&(DatabaseJob) {
-		database, function, adoption, sizeof(Adoption), SLOT_PATIENCE_MS
+		database, function, adoption, sizeof(Adoption), SLOT_TIMEOUT_MS
 	});
 
 	AcceptInvalidationMessages();
@@ -310,7 +310,7 @@ check_caller(void)
 	require_membership(&identity);
 	gate_check_may_write();
 	writer_check();
-	if (writer_is_each_node())
+	if (writer_is_multi_primary())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the whole instance can be replicated only in single-primary mode"),

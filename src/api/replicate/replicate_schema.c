@@ -42,8 +42,8 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/named_sequences.h"
-#include "log/sequences/number_shares.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/common/ddl_record.h"
 #include "schema/common/ddl_wait.h"
@@ -59,7 +59,7 @@
 #include "schema/relations/view_rows.h"
 #include "schema/roles/database_properties.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/large_objects.h"
+#include "transaction/capture/rows/large_objects.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/node_check.h"
 
@@ -491,7 +491,7 @@ forget_table(void *argument)
 	initStringInfo(&control);
 	writeset_put_table_forget(&control, table_id);
 	replicated_table_forget_locally(table_id);
-	number_shares_end(*(Oid *) argument);
+	interleaving_end(*(Oid *) argument);
 	capture_add_control(control.data, control.len, table_id, *(Oid *) argument);
 	pfree(control.data);
 }

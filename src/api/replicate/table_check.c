@@ -39,7 +39,7 @@
 #include "log/rows/object_names.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/single_tables/table_ddl.h"
-#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/keys/certified_keys.h"
 
 #define SCHEMA_HINT "Keep it in a schema of its own, and call quorum.replicate_schema() for that schema."
 

@@ -25,16 +25,16 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/progress.h"
 #include "base/util/wait.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "schema/single_tables/table_history.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/keys/certified_keys.h"
 
 #define CHUNK_ROWS 10000
 #define CHUNK_BYTES (1024 * 1024)
@@ -224,7 +224,7 @@ table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count)
 
 	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
 	replicated_table_activate_locally(relation_id, table_id, row_count);
-	(void) number_shares_begin(relation_id);
+	(void) interleaving_begin(relation_id);
 	table_history_store_marking(table_id);
 	catalog_bracket_close(&bracket);
 	initStringInfo(&control);

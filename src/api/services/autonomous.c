@@ -1,6 +1,6 @@
 /*
- * at_once.c
- *	  Changes the services' tables in a separate log entry.  See at_once.h.
+ * autonomous.c
+ *	  Changes the services' tables in a separate log entry.  See autonomous.h.
  */
 #include "postgres.h"
 
@@ -17,15 +17,15 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "api/services/at_once.h"
+#include "api/services/autonomous.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/row_keys.h"
+#include "transaction/capture/keys/row_keys.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
@@ -59,7 +59,7 @@ back_off(int attempts)
 }
 
 void
-at_once_begin(AtOnce *entry, ServiceTable table)
+autonomous_begin(AutonomousEntry *entry, ServiceTable table)
 {
 	const ReplicatedTable *replicated;
 
@@ -90,13 +90,13 @@ at_once_begin(AtOnce *entry, ServiceTable table)
 }
 
 int64
-at_once_place(const AtOnce *entry)
+autonomous_place(const AutonomousEntry *entry)
 {
 	return (int64) entry->base + 1;
 }
 
 HeapTuple
-at_once_find(const AtOnce *entry, const char *first, const char *second)
+autonomous_find(const AutonomousEntry *entry, const char *first, const char *second)
 {
 	ScanKeyData keys[2];
 	int			key_count = 0;
@@ -115,7 +115,7 @@ at_once_find(const AtOnce *entry, const char *first, const char *second)
 }
 
 bool
-at_once_is_own_change(HeapTuple row)
+autonomous_is_own_change(HeapTuple row)
 {
 	uint16		mask = row->t_data->t_infomask;
 
@@ -130,7 +130,7 @@ at_once_is_own_change(HeapTuple row)
 /* ---- changes ---- */
 
 static TupleTableSlot *
-slot_of(const AtOnce *entry, const Datum *values, const bool *nulls)
+slot_of(const AutonomousEntry *entry, const Datum *values, const bool *nulls)
 {
 	TupleDesc	descriptor = RelationGetDescr(entry->relation);
 	TupleTableSlot *slot = MakeSingleTupleTableSlot(descriptor, &TTSOpsVirtual);
@@ -141,7 +141,7 @@ slot_of(const AtOnce *entry, const Datum *values, const bool *nulls)
 }
 
 static void
-put_row_key(AtOnce *entry, TupleTableSlot *slot, CertifierMode mode)
+put_row_key(AutonomousEntry *entry, TupleTableSlot *slot, CertifierMode mode)
 {
 	Relation	index = index_open(entry->primary_key, AccessShareLock);
 	Datum		values[INDEX_MAX_KEYS];
@@ -157,7 +157,7 @@ put_row_key(AtOnce *entry, TupleTableSlot *slot, CertifierMode mode)
 }
 
 void
-at_once_insert(AtOnce *entry, const Datum *values, const bool *nulls)
+autonomous_insert(AutonomousEntry *entry, const Datum *values, const bool *nulls)
 {
 	TupleTableSlot *slot = slot_of(entry, values, nulls);
 
@@ -171,7 +171,7 @@ at_once_insert(AtOnce *entry, const Datum *values, const bool *nulls)
 
 /* The primary key must not change. */
 void
-at_once_update(AtOnce *entry, const Datum *values, const bool *nulls, CertifierMode mode)
+autonomous_update(AutonomousEntry *entry, const Datum *values, const bool *nulls, CertifierMode mode)
 {
 	TupleTableSlot *slot = slot_of(entry, values, nulls);
 
@@ -191,7 +191,7 @@ at_once_update(AtOnce *entry, const Datum *values, const bool *nulls, CertifierM
  * that write the whole table, or too many of its rows to list them.
  */
 static bool
-propose(AtOnce *entry)
+propose(AutonomousEntry *entry)
 {
 	CertifierVerdict verdict;
 
@@ -206,7 +206,7 @@ propose(AtOnce *entry)
 }
 
 bool
-at_once_commit(AtOnce *entry)
+autonomous_commit(AutonomousEntry *entry)
 {
 	bool		is_committed;
 

@@ -1,5 +1,5 @@
 /*
- * at_once.h
+ * autonomous.h
  *	  Changes the services' tables in a separate log entry, which takes effect immediately,
  *	  regardless of the outcome of the caller's transaction.
  *
@@ -11,15 +11,15 @@
  * Usage:
  *		do
  *		{
- *			at_once_begin(&entry, table);
- *			... read rows with entry.snapshot; call at_once_insert() or at_once_update() ...
- *		} while (!at_once_commit(&entry));
+ *			autonomous_begin(&entry, table);
+ *			... read rows with entry.snapshot; call autonomous_insert() or autonomous_update() ...
+ *		} while (!autonomous_commit(&entry));
  *
- * Runs in client backends.  Locks: ROW EXCLUSIVE on the table, from at_once_begin() until
- * at_once_commit().
+ * Runs in client backends.  Locks: ROW EXCLUSIVE on the table, from autonomous_begin() until
+ * autonomous_commit().
  */
-#ifndef QUORUM_AT_ONCE_H
-#define QUORUM_AT_ONCE_H
+#ifndef QUORUM_AUTONOMOUS_H
+#define QUORUM_AUTONOMOUS_H
 
 #include "postgres.h"
 
@@ -30,7 +30,7 @@
 #include "base/catalog/service_tables.h"
 #include "log/entries/certifier.h"
 
-typedef struct AtOnce
+typedef struct AutonomousEntry
 {
 	Relation	relation;
 	Snapshot	snapshot;
@@ -42,41 +42,41 @@ typedef struct AtOnce
 	int			change_count;
 	StringInfoData keys;
 	StringInfoData changes;
-} AtOnce;
+} AutonomousEntry;
 
 /*
  * Starts an attempt, which sees every commit acknowledged on any node before the call.  Raises
  * SQLSTATE 25006 without a quorum.  Zero the struct before the first attempt.
  */
-extern void at_once_begin(AtOnce *entry, ServiceTable table);
+extern void autonomous_begin(AutonomousEntry *entry, ServiceTable table);
 
 /*
  * Returns a log index greater than any that was acknowledged when the attempt began, and not
  * greater than the entry's own.  It serves as a fencing token, and to measure the row's age.
  */
-extern int64 at_once_place(const AtOnce *entry);
+extern int64 autonomous_place(const AutonomousEntry *entry);
 
 /*
  * Returns a palloc'd copy of the committed row with this primary key, ignoring the current
  * transaction's changes, or NULL if there is none.
  */
-extern HeapTuple at_once_find(const AtOnce *entry, const char *first, const char *second);
+extern HeapTuple autonomous_find(const AutonomousEntry *entry, const char *first, const char *second);
 
 /*
  * Has the current transaction updated, deleted or locked the row?  If so, a separate entry must not
  * change it, because applying that entry would wait for the transaction.
  */
-extern bool at_once_is_own_change(HeapTuple row);
+extern bool autonomous_is_own_change(HeapTuple row);
 
-extern void at_once_insert(AtOnce *entry, const Datum *values, const bool *nulls);
+extern void autonomous_insert(AutonomousEntry *entry, const Datum *values, const bool *nulls);
 
 /* Pass CERTIFIER_NO_KEY_UPDATE if the change must not conflict with quorum.require_lock(). */
-extern void at_once_update(AtOnce *entry, const Datum *values, const bool *nulls, CertifierMode mode);
+extern void autonomous_update(AutonomousEntry *entry, const Datum *values, const bool *nulls, CertifierMode mode);
 
 /*
  * Ends the attempt, and proposes its changes if there are any.  Returns false if the caller must
  * retry, because of a conflict or because the snapshot is too old for certification.
  */
-extern bool at_once_commit(AtOnce *entry);
+extern bool autonomous_commit(AutonomousEntry *entry);
 
-#endif							/* QUORUM_AT_ONCE_H */
+#endif							/* QUORUM_AUTONOMOUS_H */

@@ -31,15 +31,15 @@
 #include "utils/snapmgr.h"
 
 #include "api/services/expiry.h"
-#include "api/services/keeper.h"
 #include "api/services/locks.h"
 #include "api/services/names.h"
+#include "api/services/services_worker.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/service_tables.h"
 #include "base/util/hook_call.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/worker_step.h"
-#include "ipc/service_changes.h"
+#include "ipc/services/service_changes.h"
 #include "transaction/reads/read_barrier.h"
 
 /* The pause between two scans is ten times as long as a scan, within these bounds. */
@@ -115,7 +115,7 @@ add_listener(void)
 	expiry_note_change();
 
 	/* Not an error: LISTEN needed no worker in release 1.1, and all else is still reported. */
-	if (!keeper_start())
+	if (!services_worker_start())
 		ereport(WARNING,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 				 errmsg("could not start the services worker, so expired locks will not be reported"),
@@ -140,7 +140,7 @@ void
 expiry_note_change(void)
 {
 	if (expiry_has_listeners() && pg_atomic_exchange_u32(&shared->has_changed, 1) == 0)
-		(void) keeper_wake();
+		(void) services_worker_wake();
 }
 
 /* ---- the services worker ---- */

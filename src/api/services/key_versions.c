@@ -27,7 +27,7 @@
 
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 
 PG_FUNCTION_INFO_V1(quorum_next_key_version);
 

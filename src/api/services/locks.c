@@ -11,7 +11,7 @@
  *
  * Process: client backends.
  *
- * Locks: see at_once.h.  Sessions of one node that wait for the same name queue on a heavyweight
+ * Locks: see autonomous.h.  Sessions of one node that wait for the same name queue on a heavyweight
  * lock, and only the first of them polls.
  */
 #include "postgres.h"
@@ -32,18 +32,18 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "api/services/at_once.h"
-#include "api/services/keeper.h"
+#include "api/services/autonomous.h"
 #include "api/services/locks.h"
 #include "api/services/names.h"
+#include "api/services/services_worker.h"
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/lease_clock.h"
-#include "ipc/service_changes.h"
+#include "ipc/services/lease_clock.h"
+#include "ipc/services/service_changes.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/lock_guard.h"
-#include "transaction/capture/row_keys.h"
+#include "transaction/capture/keys/lock_guard.h"
+#include "transaction/capture/keys/row_keys.h"
 #include "transaction/reads/read_barrier.h"
 
 PG_FUNCTION_INFO_V1(quorum_try_lock);
@@ -70,12 +70,12 @@ typedef struct Lease
 /* ---- the row ---- */
 
 static void
-find_lease(const AtOnce *entry, const char *name, Lease *lease)
+find_lease(const AutonomousEntry *entry, const char *name, Lease *lease)
 {
-	lease->row = at_once_find(entry, name, NULL);
+	lease->row = autonomous_find(entry, name, NULL);
 	if (lease->row != NULL)
 		heap_deform_tuple(lease->row, RelationGetDescr(entry->relation), lease->values, lease->nulls);
-	if (lease->row != NULL && at_once_is_own_change(lease->row))
+	if (lease->row != NULL && autonomous_is_own_change(lease->row))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("lock \"%s\" is being released by this transaction", name),
@@ -93,26 +93,26 @@ holds(const Lease *lease, int64 token)
  * restart of that node do not count.
  */
 static int64
-keeper_age_ms(const Lease *lease)
+renewal_age_ms(const Lease *lease)
 {
-	Relation	keepers = table_open(service_table_relid(SERVICE_KEEPER), AccessShareLock);
+	Relation	renewals = table_open(service_table_relid(SERVICE_LEASE_KEEPER), AccessShareLock);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(keepers, snapshot, 0, NULL);
-	TupleTableSlot *row = table_slot_create(keepers, NULL);
+	TableScanDesc scan = table_beginscan(renewals, snapshot, 0, NULL);
+	TupleTableSlot *row = table_slot_create(renewals, NULL);
 	int64		age_ms = PG_INT64_MAX;
 
 	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
 	{
 		slot_getallattrs(row);
-		if (row->tts_values[KEEPER_NODE_ID - 1] == VALUE(lease, LEASE_NODE_ID) &&
-			DatumGetTimestampTz(row->tts_values[KEEPER_SERVER_START - 1]) ==
+		if (row->tts_values[LEASE_KEEPER_NODE_ID - 1] == VALUE(lease, LEASE_NODE_ID) &&
+			DatumGetTimestampTz(row->tts_values[LEASE_KEEPER_SERVER_START - 1]) ==
 			DatumGetTimestampTz(VALUE(lease, LEASE_SERVER_START)))
-			age_ms = lease_clock_age_ms((uint64) DatumGetInt64(row->tts_values[KEEPER_RENEWED - 1]));
+			age_ms = lease_clock_age_ms((uint64) DatumGetInt64(row->tts_values[LEASE_KEEPER_RENEWED - 1]));
 	}
 	ExecDropSingleTupleTableSlot(row);
 	table_endscan(scan);
 	UnregisterSnapshot(snapshot);
-	table_close(keepers, AccessShareLock);
+	table_close(renewals, AccessShareLock);
 	return age_ms;
 }
 
@@ -123,7 +123,7 @@ left_ms(const Lease *lease)
 	if (lease->row == NULL)
 		return 0;
 	if (IS_NULL(lease, LEASE_TTL_MS))
-		return KEEPER_LIFE_MS - keeper_age_ms(lease);
+		return SESSION_LOCK_TTL_MS - renewal_age_ms(lease);
 	return DatumGetInt64(VALUE(lease, LEASE_TTL_MS)) -
 		lease_clock_age_ms((uint64) DatumGetInt64(VALUE(lease, LEASE_RENEWED)));
 }
@@ -195,7 +195,7 @@ read_request(FunctionCallInfo fcinfo, Request *request)
 static int64
 take(const Request *request, int64 *wait_ms)
 {
-	AtOnce		entry = {0};
+	AutonomousEntry entry = {0};
 	Lease		lease;
 	int64		token;
 
@@ -206,10 +206,10 @@ take(const Request *request, int64 *wait_ms)
 		 * lock that other nodes consider expired.
 		 */
 		if (request->ttl_ms == SESSION)
-			keeper_watch_session();
-		at_once_begin(&entry, SERVICE_LEASE);
+			services_worker_watch_session();
+		autonomous_begin(&entry, SERVICE_LEASE);
 		find_lease(&entry, request->name, &lease);
-		token = at_once_place(&entry);
+		token = autonomous_place(&entry);
 		*wait_ms = left_ms(&lease);
 
 		/*
@@ -227,17 +227,17 @@ take(const Request *request, int64 *wait_ms)
 				token = Max(token, DatumGetInt64(VALUE(&lease, LEASE_TOKEN)) + 1);
 			set_value(&lease, LEASE_NAME, CStringGetTextDatum(request->name), false);
 			set_value(&lease, LEASE_TOKEN, Int64GetDatum(token), false);
-			set_value(&lease, LEASE_RENEWED, Int64GetDatum(at_once_place(&entry)), false);
+			set_value(&lease, LEASE_RENEWED, Int64GetDatum(autonomous_place(&entry)), false);
 			set_value(&lease, LEASE_DATA, request->data, !request->has_data);
 			set_ttl(&lease, request->ttl_ms);
 			if (lease.row != NULL)
-				at_once_update(&entry, lease.values, lease.nulls, CERTIFIER_UPDATE);
+				autonomous_update(&entry, lease.values, lease.nulls, CERTIFIER_UPDATE);
 			else
-				at_once_insert(&entry, lease.values, lease.nulls);
+				autonomous_insert(&entry, lease.values, lease.nulls);
 		}
-	} while (!at_once_commit(&entry));
+	} while (!autonomous_commit(&entry));
 	if (token != NOT_TAKEN && request->ttl_ms == SESSION)
-		keeper_note_lock();
+		services_worker_note_lock();
 	return token;
 }
 
@@ -370,7 +370,7 @@ quorum_renew(PG_FUNCTION_ARGS)
 {
 	char	   *name;
 	int64		token;
-	AtOnce		entry = {0};
+	AutonomousEntry entry = {0};
 	Lease		lease;
 
 	if (PG_ARGISNULL(0) || PG_ARGISNULL(1))
@@ -380,15 +380,15 @@ quorum_renew(PG_FUNCTION_ARGS)
 	service_use_name(name, "lock");
 	do
 	{
-		at_once_begin(&entry, SERVICE_LEASE);
+		autonomous_begin(&entry, SERVICE_LEASE);
 		find_lease(&entry, name, &lease);
 		if (!holds(&lease, token))
 			report_stale_lock(name, token);
-		set_value(&lease, LEASE_RENEWED, Int64GetDatum(at_once_place(&entry)), false);
+		set_value(&lease, LEASE_RENEWED, Int64GetDatum(autonomous_place(&entry)), false);
 		if (!PG_ARGISNULL(2))
 			set_ttl(&lease, service_interval_ms(PG_GETARG_DATUM(2), "ttl"));
-		at_once_update(&entry, lease.values, lease.nulls, CERTIFIER_NO_KEY_UPDATE);
-	} while (!at_once_commit(&entry));
+		autonomous_update(&entry, lease.values, lease.nulls, CERTIFIER_NO_KEY_UPDATE);
+	} while (!autonomous_commit(&entry));
 	PG_RETURN_VOID();
 }
 
@@ -398,7 +398,7 @@ quorum_require_lock(PG_FUNCTION_ARGS)
 {
 	char	   *name;
 	int64		token;
-	AtOnce		entry = {0};
+	AutonomousEntry entry = {0};
 	Lease		lease;
 	Datum		key;
 	uint64		hash;
@@ -408,7 +408,7 @@ quorum_require_lock(PG_FUNCTION_ARGS)
 	name = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	token = PG_GETARG_INT64(1);
 	service_use_name(name, "lock");
-	at_once_begin(&entry, SERVICE_LEASE);
+	autonomous_begin(&entry, SERVICE_LEASE);
 	find_lease(&entry, name, &lease);
 	if (!holds(&lease, token))
 		report_stale_lock(name, token);
@@ -416,6 +416,6 @@ quorum_require_lock(PG_FUNCTION_ARGS)
 	if (!row_keys_primary_hash(entry.relation, entry.table_id, entry.primary_key, &key, &hash))
 		elog(ERROR, "the key of lock \"%s\" has no hash", name);
 	lock_guard_add(name, token, hash, entry.base, entry.table_id, RelationGetRelid(entry.relation), entry.primary_key);
-	(void) at_once_commit(&entry);	/* proposes nothing */
+	(void) autonomous_commit(&entry);	/* proposes nothing */
 	PG_RETURN_VOID();
 }

@@ -10,7 +10,7 @@
  *
  * Process: client backends.
  *
- * Locks: see at_once.h; a heavyweight lock for each message that is being taken, never waited for.
+ * Locks: see autonomous.h; a heavyweight lock for each message that is being taken, never waited for.
  */
 #include "postgres.h"
 
@@ -32,13 +32,13 @@
 #include "utils/rel.h"
 #include "utils/timestamp.h"
 
-#include "api/services/at_once.h"
+#include "api/services/autonomous.h"
 #include "api/services/messages.h"
 #include "api/services/names.h"
 #include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/lease_clock.h"
-#include "transaction/capture/lock_guard.h"
+#include "ipc/services/lease_clock.h"
+#include "transaction/capture/keys/lock_guard.h"
 
 PG_FUNCTION_INFO_V1(quorum_receive);
 PG_FUNCTION_INFO_V1(quorum_extend);
@@ -62,7 +62,7 @@ typedef struct Message
 
 typedef struct Picking
 {
-	const AtOnce *entry;
+	const AutonomousEntry *entry;
 	const char *queue;
 	int			most;
 	Size		bytes;
@@ -219,7 +219,7 @@ visit(Picking *picking, const char *index_name,
 		   HeapTupleIsValid(row = systable_getnext_ordered(scan, ForwardScanDirection)))
 	{
 		CHECK_FOR_INTERRUPTS();
-		if (!at_once_is_own_change(row) && is_wanted(picking, row))
+		if (!autonomous_is_own_change(row) && is_wanted(picking, row))
 			visitor(picking, read_message(picking, row));
 	}
 	systable_endscan_ordered(scan);
@@ -271,9 +271,9 @@ set_value(Message *message, MessageColumn column, Datum value)
 
 /* Marks the messages as taken, or as dead if they have used up their attempts. */
 static void
-take_messages(AtOnce *entry, const Picking *picking, int64 ttl_ms)
+take_messages(AutonomousEntry *entry, const Picking *picking, int64 ttl_ms)
 {
-	int64		place = at_once_place(entry);
+	int64		place = autonomous_place(entry);
 	ListCell   *cell;
 
 	foreach(cell, picking->messages)
@@ -288,7 +288,7 @@ take_messages(AtOnce *entry, const Picking *picking, int64 ttl_ms)
 		set_value(message, MESSAGE_RENEWED, Int64GetDatum(place));
 		set_value(message, MESSAGE_TTL_MS, Int64GetDatum(ttl_ms));
 		set_value(message, MESSAGE_ATTEMPT, Int32GetDatum(is_dead ? attempt : attempt + 1));
-		at_once_update(entry, message->values, message->nulls, CERTIFIER_UPDATE);
+		autonomous_update(entry, message->values, message->nulls, CERTIFIER_UPDATE);
 	}
 }
 
@@ -335,7 +335,7 @@ Datum
 quorum_receive(PG_FUNCTION_ARGS)
 {
 	Picking		picking = {0};
-	AtOnce		entry = {0};
+	AutonomousEntry entry = {0};
 	int64		ttl_ms;
 	bool		is_committed;
 
@@ -353,10 +353,10 @@ quorum_receive(PG_FUNCTION_ARGS)
 	picking.entry = &entry;
 	do
 	{
-		at_once_begin(&entry, SERVICE_MESSAGE);
+		autonomous_begin(&entry, SERVICE_MESSAGE);
 		pick_messages(&picking);
 		take_messages(&entry, &picking, ttl_ms);
-		is_committed = at_once_commit(&entry);
+		is_committed = autonomous_commit(&entry);
 		release(&picking);
 		if (!is_committed)
 			pg_atomic_write_u64(contended_at_ms, (uint64) (monotonic_us() / 1000));
@@ -370,7 +370,7 @@ quorum_receive(PG_FUNCTION_ARGS)
 Datum
 quorum_extend(PG_FUNCTION_ARGS)
 {
-	AtOnce		entry = {0};
+	AutonomousEntry entry = {0};
 	Picking		picking = {.entry = &entry};
 	char	   *queue;
 	char	   *id;
@@ -390,8 +390,8 @@ quorum_extend(PG_FUNCTION_ARGS)
 		HeapTuple	row;
 		Message    *message;
 
-		at_once_begin(&entry, SERVICE_MESSAGE);
-		row = at_once_find(&entry, queue, id);
+		autonomous_begin(&entry, SERVICE_MESSAGE);
+		row = autonomous_find(&entry, queue, id);
 		message = row != NULL ? read_message(&picking, row) : NULL;
 		if (message == NULL || IS_NULL(message, MESSAGE_TOKEN) ||
 			DatumGetInt64(VALUE(message, MESSAGE_TOKEN)) != token ||
@@ -402,15 +402,15 @@ quorum_extend(PG_FUNCTION_ARGS)
 							queue, (long long) token),
 					 errhint("Stop the work that depends on the message. The message is done or was "
 							 "delivered to another consumer.")));
-		if (at_once_is_own_change(row))
+		if (autonomous_is_own_change(row))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("message \"%s\" of queue \"%s\" is being marked done by this transaction", id, queue)));
 		if (ttl_ms == 0)
 			set_value(message, MESSAGE_STATE, CStringGetTextDatum("ready"));
-		set_value(message, MESSAGE_RENEWED, Int64GetDatum(at_once_place(&entry)));
+		set_value(message, MESSAGE_RENEWED, Int64GetDatum(autonomous_place(&entry)));
 		set_value(message, MESSAGE_TTL_MS, Int64GetDatum(ttl_ms));
-		at_once_update(&entry, message->values, message->nulls, CERTIFIER_UPDATE);
-	} while (!at_once_commit(&entry));
+		autonomous_update(&entry, message->values, message->nulls, CERTIFIER_UPDATE);
+	} while (!autonomous_commit(&entry));
 	PG_RETURN_VOID();
 }

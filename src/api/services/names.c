@@ -18,12 +18,12 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "api/services/keeper.h"
 #include "api/services/names.h"
+#include "api/services/services_worker.h"
 #include "base/catalog/name_rules.h"
 #include "base/node/shmem.h"
-#include "ipc/lease_clock.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/services/lease_clock.h"
 #include "transaction/sessions/may_write.h"
 
 /* The view of locks shows a ttl as an interval, so it must fit in 64 bits of microseconds. */

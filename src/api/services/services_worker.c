@@ -1,6 +1,7 @@
 /*
- * keeper.c
- *	  The services worker, which maintains the coordination services of one node.  See keeper.h.
+ * services_worker.c
+ *	  The services worker, which maintains the coordination services of one node.  See
+ *	  services_worker.h.
  *
  * Runs in client backends, which start the worker, and in the worker, which writes as a client
  * does.
@@ -26,7 +27,7 @@
 #include "utils/wait_event.h"
 
 #include "api/services/expiry.h"
-#include "api/services/keeper.h"
+#include "api/services/services_worker.h"
 #include "base/catalog/service_tables.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
@@ -38,19 +39,19 @@
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
-#include "ipc/flow_control.h"
-#include "ipc/lease_clock.h"
-#include "ipc/position.h"
-#include "ipc/turn.h"
-#include "ipc/worker_slots.h"
-#include "log/entries/piece.h"
+#include "ipc/apply/worker_slots.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/services/lease_clock.h"
+#include "log/entries/chunk.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/peer_query.h"
 #include "transaction/sessions/may_write.h"
 
-#define READY_PATIENCE_MS 30000
-#define FORMAT_PATIENCE_MS 5000	/* a new cluster raises its log format within a second */
-#define START_PATIENCE_MS 3000
+#define READY_TIMEOUT_MS 30000
+#define FORMAT_TIMEOUT_MS 5000	/* a new cluster raises its log format within a second */
+#define START_TIMEOUT_MS 3000
 #define MEMBER_TIMEOUT_MS 5000
 #define POLL_MS 20
 #define RETRY_MS 250
@@ -62,7 +63,7 @@
 /* Time limit for each step of the worker, so that session locks are renewed in time. */
 #define LONGEST_STEP_MS 1500
 
-/* Give session locks up after this long without a renewal; one more step fits in KEEPER_LIFE_MS. */
+/* Give session locks up after this long without a renewal; one more step fits in SESSION_LOCK_TTL_MS. */
 #define LOST_MS 3000
 
 #define AGAIN_MS 100
@@ -73,7 +74,7 @@
 #define EXIT_CHECKS 10
 #define EXIT_CHECK_MS 40
 
-typedef struct Keeper
+typedef struct ServicesWorker
 {
 	slock_t		mutex;			/* protects latch */
 	Latch	   *latch;			/* NULL if the worker is not running */
@@ -84,9 +85,9 @@ typedef struct Keeper
 	pg_atomic_uint64 renewed_at_ms; /* start of the last committed renewal; 0 if none */
 	pg_atomic_uint32 sessions_ended;	/* number of watched sessions that have exited */
 	char		error[256];		/* the worker's last error; read without a lock */
-} Keeper;
+} ServicesWorker;
 
-static Keeper *shared = NULL;
+static ServicesWorker *shared = NULL;
 static bool session_is_watched = false;
 
 static void
@@ -101,10 +102,10 @@ initialize_shared(void)
 	pg_atomic_init_u32(&shared->sessions_ended, 0);
 }
 
-const SharedArea keeper_area = {
+const SharedArea services_worker_area = {
 	.name = "pg_quorum keeper",
 	.pointer = &shared,
-	.size = sizeof(Keeper),
+	.size = sizeof(ServicesWorker),
 	.initialize = initialize_shared
 };
 
@@ -123,7 +124,7 @@ ms_since_renewal(void)
 /* ---- client backends ---- */
 
 bool
-keeper_wake(void)
+services_worker_wake(void)
 {
 	Latch	   *latch;
 
@@ -143,12 +144,12 @@ runs(void)
 
 /* A worker that was requested a moment ago may still be starting. */
 bool
-keeper_start(void)
+services_worker_start(void)
 {
 	uint64		asked_at = pg_atomic_read_u64(&shared->started_at_ms);
 	BackgroundWorker worker;
 
-	if (runs() || (asked_at != 0 && now_ms() - asked_at < START_PATIENCE_MS) ||
+	if (runs() || (asked_at != 0 && now_ms() - asked_at < START_TIMEOUT_MS) ||
 		!pg_atomic_compare_exchange_u64(&shared->started_at_ms, &asked_at, now_ms()))
 		return true;
 
@@ -172,14 +173,14 @@ static void
 note_use(void)
 {
 	if (!is_recent_use(pg_atomic_exchange_u64(&shared->used_at_ms, now_ms())))
-		(void) keeper_wake();
+		(void) services_worker_wake();
 }
 
 static void
 require_start(void)
 {
 	note_use();
-	if (!keeper_start())
+	if (!services_worker_start())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_RESOURCES),
 				 errmsg("could not start the services worker for locks and queues"),
@@ -190,12 +191,12 @@ require_start(void)
 static void
 check_log_format(int64 began_us)
 {
-	if (log_format_in_force() >= LOG_FORMAT_PIECES || ms_since(began_us) < FORMAT_PATIENCE_MS)
+	if (log_format_in_force() >= LOG_FORMAT_CHUNKS || ms_since(began_us) < FORMAT_TIMEOUT_MS)
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("locks, queues and settings need log format %d; the cluster's is %d",
-					LOG_FORMAT_PIECES, log_format_in_force()),
+					LOG_FORMAT_CHUNKS, log_format_in_force()),
 			 errhint("Upgrade all members, and remove any that are permanently lost. The log format is "
 					 "then raised automatically.")));
 }
@@ -216,7 +217,7 @@ wait_until_ready(void)
 		gate_check_may_write();
 		check_log_format(began_us);
 		require_start();
-		if (ms_since(began_us) > READY_PATIENCE_MS)
+		if (ms_since(began_us) > READY_TIMEOUT_MS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the tables of locks, queues and settings are not replicated yet"),
@@ -233,7 +234,7 @@ services_note_use(void)
 {
 	note_use();
 	if (!runs())
-		(void) keeper_start();
+		(void) services_worker_start();
 }
 
 /*
@@ -252,19 +253,19 @@ static void
 report_session_exit(int code, Datum argument)
 {
 	pg_atomic_fetch_add_u32(&shared->sessions_ended, 1);
-	(void) keeper_wake();
+	(void) services_worker_wake();
 }
 
 /* The worker may have just found no session locks and stopped renewing them. */
 void
-keeper_note_lock(void)
+services_worker_note_lock(void)
 {
 	pg_atomic_write_u32(&shared->sessions_wanted, 1);
-	(void) keeper_wake();
+	(void) services_worker_wake();
 }
 
 void
-keeper_watch_session(void)
+services_worker_watch_session(void)
 {
 	int64		began_us = monotonic_us();
 
@@ -275,8 +276,8 @@ keeper_watch_session(void)
 	{
 		gate_check_may_write();
 		require_start();
-		keeper_note_lock();
-		if (ms_since(began_us) > READY_PATIENCE_MS)
+		services_worker_note_lock();
+		if (ms_since(began_us) > READY_TIMEOUT_MS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the services worker that renews session locks is not running"),
@@ -328,7 +329,7 @@ static void
 replicate_tables(void)
 {
 	worker_begin_transaction();
-	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_PIECES)
+	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_CHUNKS)
 	{
 		pg_atomic_write_u32(&shared->is_preparing, 1);
 		for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
@@ -370,7 +371,7 @@ wait_for_members(void)
 static bool
 prepare(void)
 {
-	bool		is_done = try_to(replicate_tables, 0) && log_format_in_force() >= LOG_FORMAT_PIECES;
+	bool		is_done = try_to(replicate_tables, 0) && log_format_in_force() >= LOG_FORMAT_CHUNKS;
 
 	if (is_done && pg_atomic_read_u32(&shared->is_preparing) != 0)
 		(void) try_to(wait_for_members, 0);

@@ -1,5 +1,5 @@
 /*
- * keeper.h
+ * services_worker.h
  *	  The services worker ("quorum keeper"), which maintains the coordination services of one node.
  *
  * The worker starts when the services are used and exits after they have been idle for a while, so
@@ -14,25 +14,25 @@
  * It also runs while a session listens for locks, and reports those that expire (expiry.c).  That
  * alone is no use of the services: it creates no tables and writes nothing.
  */
-#ifndef QUORUM_KEEPER_H
-#define QUORUM_KEEPER_H
+#ifndef QUORUM_SERVICES_WORKER_H
+#define QUORUM_SERVICES_WORKER_H
 
 #include "postgres.h"
 
 #include "base/util/compat.h"
 #include "base/util/shared_area.h"
 
-#define KEEPER_LIFE_MS 5000		/* session locks expire this long after their last renewal */
+#define SESSION_LOCK_TTL_MS 5000	/* session locks expire this long after their last renewal */
 
-extern const SharedArea keeper_area;
+extern const SharedArea services_worker_area;
 
 extern PGDLLEXPORT void quorum_keeper_main(Datum argument);
 
 /* Starts the worker unless it runs; false if max_worker_processes leaves no room for it. */
-extern bool keeper_start(void);
+extern bool services_worker_start(void);
 
 /* False if the worker does not run. */
-extern bool keeper_wake(void);
+extern bool services_worker_wake(void);
 
 /* Waits until the tables are replicated on this node, or raises SQLSTATE 55000 or 53000. */
 extern void services_require_ready(void);
@@ -41,9 +41,9 @@ extern void services_require_ready(void);
 extern void services_note_use(void);
 
 /* Call before taking a session lock.  Returns once the worker is renewing this node's locks. */
-extern void keeper_watch_session(void);
+extern void services_worker_watch_session(void);
 
 /* Call after taking a session lock. */
-extern void keeper_note_lock(void);
+extern void services_worker_note_lock(void);
 
-#endif							/* QUORUM_KEEPER_H */
+#endif							/* QUORUM_SERVICES_WORKER_H */

@@ -7,7 +7,7 @@
 #include "api/views/view_row.h"
 #include "base/catalog/adoption_state.h"
 #include "base/catalog/replicated_schemas.h"
-#include "transaction/capture/complete.h"
+#include "transaction/capture/checks/complete.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_capture);
 

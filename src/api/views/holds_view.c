@@ -13,7 +13,7 @@
 #include "base/catalog/lineage.h"
 #include "base/node/log_holds.h"
 #include "base/util/compat.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/chosen_log.h"
 #include "transaction/remote/node_check.h"
 

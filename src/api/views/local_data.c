@@ -13,7 +13,7 @@
 #include "schema/databases/database_job.h"
 #include "transaction/remote/node_check.h"
 
-#define SLOT_PATIENCE_MS 5000
+#define SLOT_TIMEOUT_MS 5000
 
 /* A job can only return an error, so this code marks the one that is its result. */
 #define ERRCODE_OF_RESULT ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST
@@ -40,7 +40,7 @@ Datum
 quorum_local_data(PG_FUNCTION_ARGS)
 {
 	DatabaseJob job = {
-		.database = PG_GETARG_OID(0), .function = raise_first_local_object, .slot_patience_ms = SLOT_PATIENCE_MS
+		.database = PG_GETARG_OID(0), .function = raise_first_local_object, .slot_timeout_ms = SLOT_TIMEOUT_MS
 	};
 	const ErrorData *error;
 

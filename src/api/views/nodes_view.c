@@ -22,10 +22,10 @@
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/flow_control.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_verdict.h"
-#include "ipc/turn.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_readiness.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_members);

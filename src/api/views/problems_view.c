@@ -12,7 +12,7 @@
 #include "api/views/view_row.h"
 #include "base/node/identity.h"
 #include "base/util/compat.h"
-#include "ipc/known_nodes.h"
+#include "ipc/status/known_nodes.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 

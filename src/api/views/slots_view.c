@@ -16,8 +16,8 @@
 #include "api/views/view_row.h"
 #include "base/node/shmem.h"
 #include "cdc/slots/slot_catalog.h"
-#include "ipc/known_nodes.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
 #include "log/markers/markers.h"
 #include "transaction/remote/node_check.h"
 

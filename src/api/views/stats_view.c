@@ -15,7 +15,7 @@
 #include "api/views/stats_view.h"
 #include "api/views/view_row.h"
 #include "base/node/shmem.h"
-#include "ipc/known_nodes.h"
+#include "ipc/status/known_nodes.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_counters);

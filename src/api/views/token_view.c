@@ -11,7 +11,7 @@
 #include "utils/timestamp.h"
 
 #include "base/util/internal_query.h"
-#include "ipc/lease_clock.h"
+#include "ipc/services/lease_clock.h"
 #include "log/entries/token_memory.h"
 #include "log/entries/token_rows.h"
 #include "transaction/remote/node_check.h"

@@ -22,21 +22,21 @@
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 
-#include "api/cluster/one_writer.h"
+#include "api/cluster/set_writes.h"
 #include "api/views/view_row.h"
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
-#include "ipc/failover_watch.h"
-#include "ipc/flow_control.h"
-#include "ipc/known_nodes.h"
-#include "ipc/office.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/resync_state.h"
-#include "ipc/turn.h"
+#include "ipc/apply/resync_state.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/failover_watch.h"
+#include "ipc/status/known_nodes.h"
 #include "log/entries/chosen_log.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/effects/xid_floor.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 
@@ -134,7 +134,7 @@ put_node_status_1_1(RowBuilder *row)
 	if (log_format_in_force() != 0)
 	{
 		put(row, Int32GetDatum(log_format_in_force()));
-		put_text(row, writes_mode_name((WritesMode) pg_atomic_read_u32(&OfficeShmem->writes)));
+		put_text(row, writes_mode_name((WritesMode) pg_atomic_read_u32(&LeaderTermShmem->writes)));
 	}
 	else
 	{

@@ -27,14 +27,14 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/catalog_scan.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 
 #define SUFFIX_LENGTH 6			/* of "_ccnew" and "_ccold" */
 
 /* ---- the state of one index ---- */
 
 bool
-is_name_of_remains(const char *name)
+is_leftover_name(const char *name)
 {
 	size_t		length = strlen(name);
 
@@ -46,7 +46,7 @@ is_name_of_remains(const char *name)
 		 strncmp(name + length - SUFFIX_LENGTH, "_ccold", SUFFIX_LENGTH) == 0);
 }
 
-/* Is it valid in the cluster, but given up or not built yet on this node? */
+/* Is it valid in the cluster, but invalidated or not built yet on this node? */
 static bool
 awaits_rebuild(const FormData_pg_index *index)
 {
@@ -54,7 +54,7 @@ awaits_rebuild(const FormData_pg_index *index)
 }
 
 bool
-unique_index_is_given_up(const FormData_pg_index *index)
+unique_index_is_invalidated(const FormData_pg_index *index)
 {
 	return (index->indisunique || index->indisexclusion) && awaits_rebuild(index);
 }
@@ -69,13 +69,13 @@ state_of(Relation index)
 	if (form->indisvalid)
 		return INDEX_VALID;
 
-	/* A unique index that calls no user-defined function is never given up. */
-	if (unique_index_is_given_up(form) && (form->indisexclusion || index_calls_functions_of_users(index)))
-		return INDEX_GIVEN_UP;
+	/* A unique index that calls no user-defined function is never invalidated. */
+	if (unique_index_is_invalidated(form) && (form->indisexclusion || index_calls_functions_of_users(index)))
+		return INDEX_INVALIDATED;
 
 	/* A builder that was ended after its swap leaves the old index with the flags of an unbuilt one. */
-	if (is_name_of_remains(RelationGetRelationName(index)))
-		return INDEX_REMAINS;
+	if (is_leftover_name(RelationGetRelationName(index)))
+		return INDEX_LEFTOVER;
 	if (awaits_rebuild(form))
 		return INDEX_UNBUILT;
 	if (index->rd_rel->relkind != RELKIND_INDEX)
@@ -166,9 +166,9 @@ describe(const FormData_pg_index *index, Snapshot snapshot)
 	return invalid;
 }
 
-/* Lists either the remains, or all that await no rebuild.  Without a key, it looks at all tables. */
+/* Lists either the leftovers, or all that await no rebuild.  Without a key, it looks at all tables. */
 static List *
-list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
+list_invalid(ScanKey table, Snapshot snapshot, bool only_leftovers)
 {
 	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, IndexIndrelidIndexId, table != NULL, snapshot,
@@ -183,12 +183,12 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
 
 		if (invalid == NULL)
 			continue;
-		if (is_name_of_remains(NameStr(invalid->name)))
+		if (is_leftover_name(NameStr(invalid->name)))
 		{
 			if (relation_has_replicated_schema(index->indrelid) || relation_is_single_table(index->indrelid))
 				found = lappend(found, invalid);
 		}
-		else if (!only_remains && !awaits_rebuild(index) && relation_has_replicated_schema(index->indrelid))
+		else if (!only_leftovers && !awaits_rebuild(index) && relation_has_replicated_schema(index->indrelid))
 			found = lappend(found, invalid);
 	}
 	systable_endscan(scan);
@@ -197,14 +197,14 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_remains)
 }
 
 static List *
-list_invalid_before(CommandId command, bool only_remains)
+list_invalid_before(CommandId command, bool only_leftovers)
 {
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	List	   *found;
 
 	/* This includes what others committed while the statement waited for its locks. */
 	snapshot->curcid = command;
-	found = list_invalid(NULL, snapshot, only_remains);
+	found = list_invalid(NULL, snapshot, only_leftovers);
 	UnregisterSnapshot(snapshot);
 	return found;
 }
@@ -216,19 +216,19 @@ invalid_indexes_before(CommandId command)
 }
 
 List *
-index_remains_before(CommandId command)
+leftover_indexes_before(CommandId command)
 {
 	return list_invalid_before(command, true);
 }
 
 List *
-index_remains(void)
+leftover_indexes(void)
 {
 	return list_invalid(NULL, NULL, true);
 }
 
 List *
-index_remains_of(Oid table)
+leftover_indexes_of(Oid table)
 {
 	ScanKeyData key;
 
@@ -258,7 +258,7 @@ index_leave_invalid(Oid index_id, bool is_maintained)
 }
 
 void
-index_remains_drop(Oid index)
+leftover_index_drop(Oid index)
 {
 	ObjectAddress address;
 
@@ -268,16 +268,16 @@ index_remains_drop(Oid index)
 }
 
 void
-index_remains_drop_rebuilt(List *remains)
+leftover_indexes_drop_rebuilt(List *leftovers)
 {
 	ListCell   *cell;
 
-	foreach(cell, remains)
+	foreach(cell, leftovers)
 	{
 		const InvalidIndex *before = lfirst(cell);
 		Oid			index = get_relname_relid(NameStr(before->name), get_rel_namespace(before->table));
 
 		if (OidIsValid(index) && IndexGetRelation(index, true) == before->table && get_index_isvalid(index))
-			index_remains_drop(index);
+			leftover_index_drop(index);
 	}
 }

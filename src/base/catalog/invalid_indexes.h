@@ -10,12 +10,12 @@
  *
  * - It is valid in the cluster, but awaits a rebuild on this node.  Such an index has indcheckxmin
  *   set, which otherwise means nothing for an invalid index.  It is either still to be built in the
- *   background (tables/index_builder.h), or was "given up" when it rejected a committed row, because
+ *   background (tables/index_builder.h), or was invalidated when it rejected a committed row, because
  *   a function that it calls differs from that on the other nodes.  Without a unique or exclusion
  *   index, this node would propose rows that the others reject, so the table accepts no writes here.
  *
  * - An interrupted REINDEX CONCURRENTLY has left it on this node: either the new index or the one
- *   that it replaced.  These "remains" are recognized by the names that PostgreSQL gives them.
+ *   that it replaced.  These leftovers are recognized by the names that PostgreSQL gives them.
  *
  * Process: any with a database connection, inside a transaction.
  */
@@ -33,8 +33,8 @@ typedef enum IndexState
 {
 	INDEX_MISSING,				/* dropped, or no index */
 	INDEX_VALID,
-	INDEX_GIVEN_UP,				/* unique or exclusion, and waits for the user's REINDEX */
-	INDEX_REMAINS,				/* of REINDEX CONCURRENTLY or the index builder, to be dropped */
+	INDEX_INVALIDATED,			/* unique or exclusion, and waits for the user's REINDEX */
+	INDEX_LEFTOVER,				/* of REINDEX CONCURRENTLY or the index builder, to be dropped */
 	INDEX_UNBUILT,				/* waits for the index builder */
 	INDEX_INCOMPLETE,			/* partitioned, so its validity follows from its partitions */
 	INDEX_MAYBE_FAILED,			/* plain, not maintained, and calls user-defined functions: it looks
@@ -59,10 +59,10 @@ extern IndexState index_state(Oid index);
 /* Is it known to be invalid on all nodes? */
 extern bool index_is_left_invalid(Oid index);
 
-/* Is it a unique or exclusion index that is given up or not built yet?  Needs no lock. */
-extern bool unique_index_is_given_up(const FormData_pg_index *index);
+/* Is it a unique or exclusion index that is invalidated or not built yet?  Needs no lock. */
+extern bool unique_index_is_invalidated(const FormData_pg_index *index);
 
-extern bool is_name_of_remains(const char *name);
+extern bool is_leftover_name(const char *name);
 
 /* Has the current transaction created the index, or changed its state? */
 extern bool index_state_is_uncommitted(Oid index);
@@ -73,18 +73,18 @@ extern bool index_state_is_uncommitted(Oid index);
  */
 extern bool index_is_replaced(Relation table, Relation index);
 
-/* ---- lists of InvalidIndex, in replicated schemas; remains also of marked tables ---- */
+/* ---- lists of InvalidIndex, in replicated schemas; leftovers also of marked tables ---- */
 
 /*
  * Those that were invalid before this command of the current transaction, unless they await a rebuild.
  * Includes what REINDEX CONCURRENTLY works on, and plain indexes that have failed on this node alone.
  */
 extern List *invalid_indexes_before(CommandId command);
-extern List *index_remains_before(CommandId command);
+extern List *leftover_indexes_before(CommandId command);
 
-/* The remains in the database, and those of one table. */
-extern List *index_remains(void);
-extern List *index_remains_of(Oid table);
+/* The leftovers in the database, and those of one table. */
+extern List *leftover_indexes(void);
+extern List *leftover_indexes_of(Oid table);
 
 /* ---- changes ---- */
 
@@ -92,13 +92,13 @@ extern List *index_remains_of(Oid table);
 extern void index_leave_invalid(Oid index, bool is_maintained);
 
 /* The transaction must hold an exclusive lock on the index's table. */
-extern void index_remains_drop(Oid index);
+extern void leftover_index_drop(Oid index);
 
 /*
- * A command that rewrites a table rebuilds its remains too, and marks them valid.  A unique one would
- * then reject committed rows after the index that it duplicates is dropped.  So list the remains
+ * A command that rewrites a table rebuilds its leftovers too, and marks them valid.  A unique one would
+ * then reject committed rows after the index that it duplicates is dropped.  So list the leftovers
  * as of the time when a rewrite had its lock, and pass them here: this drops those that have become valid.
  */
-extern void index_remains_drop_rebuilt(List *remains);
+extern void leftover_indexes_drop_rebuilt(List *leftovers);
 
 #endif							/* QUORUM_INVALID_INDEXES_H */

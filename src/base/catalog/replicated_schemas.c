@@ -41,7 +41,7 @@
 #include "base/util/relcache_callbacks.h"
 
 #define NAME_ATTRIBUTE 1
-#define TURN_OBJECT 1			/* sub-ID of a separate lock on quorum.replicated_schema */
+#define DDL_LOCK_OBJECT 1		/* sub-ID of a separate lock on quorum.replicated_schema */
 
 static List *schemas = NIL;		/* OIDs, in TopMemoryContext */
 static bool has_database = false;	/* all schemas but the local ones are replicated */
@@ -264,7 +264,7 @@ replicated_schemas_lock(LOCKMODE mode)
 }
 
 void
-replicated_schemas_take_turn(LOCKMODE mode)
+replicated_schemas_lock_ddl(LOCKMODE mode)
 {
 	ResourceOwner saved = CurrentResourceOwner;
 
@@ -272,18 +272,18 @@ replicated_schemas_take_turn(LOCKMODE mode)
 	if (!OidIsValid(listed_relid))
 		return;
 	CurrentResourceOwner = TopTransactionResourceOwner;
-	LockDatabaseObject(RelationRelationId, listed_relid, TURN_OBJECT, mode);
+	LockDatabaseObject(RelationRelationId, listed_relid, DDL_LOCK_OBJECT, mode);
 	CurrentResourceOwner = saved;
 }
 
 void
-replicated_schemas_give_up_turn(LOCKMODE mode)
+replicated_schemas_unlock_ddl(LOCKMODE mode)
 {
 	ResourceOwner saved = CurrentResourceOwner;
 	LOCKTAG		tag;
 
 	ensure_listed();
-	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, RelationRelationId, listed_relid, TURN_OBJECT);
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, RelationRelationId, listed_relid, DDL_LOCK_OBJECT);
 	CurrentResourceOwner = TopTransactionResourceOwner;
 	while (lock_is_held(&tag, mode) && LockRelease(&tag, mode, false))
 		continue;

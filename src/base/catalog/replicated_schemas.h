@@ -67,10 +67,10 @@ extern bool replicated_schemas_lock(LOCKMODE mode);
  * sessions take it in ROW EXCLUSIVE mode, and sessions that other nodes open here for their DDL in
  * SHARE mode.  It is held until the transaction ends, even after a rollback to a savepoint.
  */
-extern void replicated_schemas_take_turn(LOCKMODE mode);
+extern void replicated_schemas_lock_ddl(LOCKMODE mode);
 
 /* Releases that lock early, however often it was taken in this mode. */
-extern void replicated_schemas_give_up_turn(LOCKMODE mode);
+extern void replicated_schemas_unlock_ddl(LOCKMODE mode);
 
 /* After changing quorum.replicated_schema. */
 extern void replicated_schemas_invalidate(void);

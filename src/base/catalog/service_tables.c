@@ -13,7 +13,7 @@
 
 const char *const service_table_names[SERVICE_TABLE_COUNT] = {
 	[SERVICE_LEASE] = "lease",
-	[SERVICE_KEEPER] = "lease_keeper",
+	[SERVICE_LEASE_KEEPER] = "lease_keeper",
 	[SERVICE_MESSAGE] = "message",
 	[SERVICE_SETTING] = "setting",
 	[SERVICE_RULE] = "name_rule",

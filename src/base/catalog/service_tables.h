@@ -15,7 +15,7 @@
 typedef enum ServiceTable
 {
 	SERVICE_LEASE,				/* locks */
-	SERVICE_KEEPER,				/* nodes that renew their sessions' locks */
+	SERVICE_LEASE_KEEPER,		/* nodes that renew their sessions' locks */
 	SERVICE_MESSAGE,
 	SERVICE_SETTING,
 	SERVICE_RULE,				/* access rules for names */
@@ -59,12 +59,12 @@ typedef enum LeaseColumn
 	LEASE_COLUMNS = LEASE_SESSION_START
 } LeaseColumn;
 
-typedef enum KeeperColumn
+typedef enum LeaseKeeperColumn
 {
-	KEEPER_NODE_ID = 1,
-	KEEPER_SERVER_START,
-	KEEPER_RENEWED
-} KeeperColumn;
+	LEASE_KEEPER_NODE_ID = 1,
+	LEASE_KEEPER_SERVER_START,
+	LEASE_KEEPER_RENEWED
+} LeaseKeeperColumn;
 
 typedef enum MessageColumn
 {

@@ -17,7 +17,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 
-#define START_PATIENCE_MS 10000
+#define START_TIMEOUT_MS 10000
 #define SHORTAGE_SHOWN_MS 60000
 
 typedef struct VisitShared
@@ -89,7 +89,7 @@ start(Oid database, const DatabaseVisit *scheduled)
 	if (is_free)
 	{
 		shared->database = database;
-		shared->reserved_until = now + START_PATIENCE_MS * INT64CONST(1000);
+		shared->reserved_until = now + START_TIMEOUT_MS * INT64CONST(1000);
 		shared->is_scheduled = scheduled != NULL;
 		if (scheduled != NULL)
 			shared->visit = *scheduled;

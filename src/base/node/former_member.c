@@ -25,7 +25,7 @@
 #define WORD_BYTES 4
 #define MAX_BYTES (64 * 1024 * 1024)
 
-#define FLAG_PASSED_OVER 1
+#define FLAG_REPORTS_STANDBY 1
 #define FLAG_REJOINING 2
 #define FLAG_WHOLE_DATABASES 4
 
@@ -43,7 +43,7 @@ word_at(const StringInfoData *bytes, int place)
 	return get_uint32((const uint8 *) bytes->data + (Size) place * WORD_BYTES);
 }
 
-/* A damaged file still shows that the server has left, so all of its databases are passed over. */
+/* A damaged file still shows that the server has left, so all of its databases report a standby. */
 static void
 decode(const StringInfoData *bytes, FormerMember *record)
 {
@@ -53,11 +53,11 @@ decode(const StringInfoData *bytes, FormerMember *record)
 	if (bytes->len % WORD_BYTES != 0 || crc_place < HEADER_WORDS || word_at(bytes, 0) != VERSION ||
 		word_at(bytes, crc_place) != crc_of(bytes->data, bytes->len - WORD_BYTES))
 	{
-		record->is_passed_over = true;
+		record->must_report_standby = true;
 		return;
 	}
 	flags = word_at(bytes, 1);
-	record->is_passed_over = (flags & FLAG_PASSED_OVER) != 0;
+	record->must_report_standby = (flags & FLAG_REPORTS_STANDBY) != 0;
 	record->is_rejoining = (flags & FLAG_REJOINING) != 0;
 	record->has_whole_databases = (flags & FLAG_WHOLE_DATABASES) != 0;
 	for (int i = HEADER_WORDS; i < crc_place; i++)
@@ -112,7 +112,7 @@ write_file(const FormerMember *record)
 
 	initStringInfo(&bytes);
 	pq_sendint32(&bytes, VERSION);
-	pq_sendint32(&bytes, (record->is_passed_over ? FLAG_PASSED_OVER : 0) |
+	pq_sendint32(&bytes, (record->must_report_standby ? FLAG_REPORTS_STANDBY : 0) |
 				 (record->is_rejoining ? FLAG_REJOINING : 0) |
 				 (record->has_whole_databases ? FLAG_WHOLE_DATABASES : 0));
 	pq_sendint32(&bytes, list_length(record->databases));

@@ -5,7 +5,7 @@
  * Clients still have the server in their host lists.  So in single-primary mode it must not look like
  * the primary until an operator releases it (P20).  And while quorum.rejoin_cluster() is unfinished,
  * it must not acknowledge a write that the initial sync would delete, or serve its old rows.
- * transaction/sessions/passed_over.c enforces both.
+ * transaction/sessions/report_standby.c enforces both.
  *
  * The record is a file, because it must be in force before the journal is set aside, and a rollback
  * does not undo that.  Base backups skip the file.  It counts only while the write mode is unknown,
@@ -29,7 +29,7 @@
 
 typedef struct FormerMember
 {
-	bool		is_passed_over; /* the cluster was in single-primary mode */
+	bool		must_report_standby;	/* the cluster was in single-primary mode */
 	bool		is_rejoining;
 	bool		has_whole_databases;	/* otherwise only the tables below were replicated */
 	List	   *databases;		/* OIDs; NIL stands for all, if the file is damaged */

@@ -26,7 +26,7 @@
 typedef enum WritesMode
 {
 	WRITES_ANY = 0,
-	WRITES_LEADER				/* ipc/office.h */
+	WRITES_LEADER				/* ipc/proposals/leader_term.h */
 } WritesMode;
 
 typedef struct MemberConfigItem
@@ -35,7 +35,7 @@ typedef struct MemberConfigItem
 	bool		is_voter;
 	bool		as_voter;		/* wants to be one: becomes it when it has caught up */
 	bool		is_witness;		/* keeps the log and performs nothing of it: it votes, and holds no tables.  Never changes */
-	int			place;			/* from 1 on, no two members have the same: which numbers of sequences are its own (log/sequences/number_shares.h).  0: none yet */
+	int			place;			/* from 1 on, no two members have the same: which numbers of sequences are its own (log/sequences/interleaving.h).  0: none yet */
 	char		node_name[NAMEDATALEN];
 	char		conninfo[QUORUM_MAX_CONNINFO];
 } MemberConfigItem;

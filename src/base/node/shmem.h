@@ -173,7 +173,7 @@ typedef struct QuorumShared
 	pg_atomic_uint64 log_state_index;	/* of the file log_state; 0: none.  Compactor writes, and the consensus worker at its start */
 	pg_atomic_uint64 last_narrow_index; /* see MemberConfig.  Set before any later entry is delivered */
 	pg_atomic_uint64 apply_steps;	/* grows while the pieces of a large transaction are performed here */
-	pg_atomic_uint64 performed_ahead;	/* all pieces of large transactions up to here are performed; 0: none is being performed.  replica/apply/ahead.c writes */
+	pg_atomic_uint64 performed_ahead;	/* all pieces of large transactions up to here are performed; 0: none is being performed.  replica/apply/streaming/streaming_apply.c writes */
 	pg_atomic_uint64 copied_index;	/* the tables were copied at this index; the log may lead there only now.  0: not in this node's present log.  Consensus worker writes */
 	pg_atomic_uint64 log_state_last_applied;	/* the last entry up to there that takes effect: tables that have it lack nothing of the state */
 	pg_atomic_uint64 snapshot_needed;	/* 0, or the first index that others still have, while this node lacks what is before it.  Consensus worker writes */
@@ -184,7 +184,7 @@ typedef struct QuorumShared
 	pg_atomic_uint32 may_write;		/* 1: this node hears a quorum, or did a moment ago: backends may queue; consensus worker writes */
 	pg_atomic_uint32 proposals_wanted;	/* so many queued ones wake the consensus worker: more than one while it gathers a batch; it writes */
 	pg_atomic_uint32 apply_failed;	/* 1: the apply worker stopped at an entry (P9); apply worker writes */
-	pg_atomic_uint32 apply_is_dry_run;	/* 1: what it applies is not decided yet (replica/apply/dry_run.c) */
+	pg_atomic_uint32 apply_is_dry_run;	/* 1: what it applies is not decided yet (replica/apply/confirm/dry_run.c) */
 	pg_atomic_uint32 apply_is_wanted;	/* since the apply worker has looked last how far the log is */
 	pg_atomic_uint64 identity_generation;	/* grows when create_cluster/join_cluster wrote an identity file, and leave_cluster took it away */
 	pg_atomic_uint32 log_is_set_aside;	/* 1: leave_cluster() has taken the log away, and the node has not joined since */
@@ -200,7 +200,7 @@ typedef struct QuorumShared
 	pg_atomic_uint64 journal_sync_ended;	/* the last one */
 	pg_atomic_uint64 journal_sync_lately_us;	/* how long one takes; a long one fades with those that follow */
 
-	pg_atomic_uint64 worker_polls_until_us; /* ipc/polling.h: monotonic_us(); consensus worker writes */
+	pg_atomic_uint64 worker_polls_until_us; /* ipc/proposals/polling.h: monotonic_us(); consensus worker writes */
 	pg_atomic_uint64 session_polls_until_us;
 	pg_atomic_uint64 poll_lost_us;	/* whoever polls adds to it */
 

@@ -27,16 +27,16 @@
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/monotonic_clock.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 
-#define START_PATIENCE_MS 10000	/* the postmaster starts them one after the other */
-#define FIRST_PATIENCE_MS 60000	/* the first worker, like clients, waits for recovery */
+#define START_TIMEOUT_MS 10000	/* the postmaster starts them one after the other */
+#define FIRST_TIMEOUT_MS 60000	/* the first worker, like clients, waits for recovery */
 #define STATISTICS_DELAY_MS 1000	/* the server flushes statistics at most this often */
 
 bool		am_apply_worker = false;
-bool		am_ahead_worker = false;
+bool		am_streaming_worker = false;
 Oid			workers_default_database = InvalidOid;
 
 const char *const worker_names[WORKER_COUNT] = {
@@ -57,17 +57,17 @@ typedef struct WorkersShared
 static WorkersShared *shared = NULL;
 
 static void
-note_start(int patience_ms)
+note_start(int max_wait_ms)
 {
 	shared->since = GetCurrentTimestamp();
-	shared->all_due = deadline_in_ms(patience_ms);
+	shared->all_due = deadline_in_ms(max_wait_ms);
 }
 
 static void
 initialize_shared(void)
 {
 	pg_atomic_init_u32(&shared->started, 0);
-	note_start(FIRST_PATIENCE_MS);
+	note_start(FIRST_TIMEOUT_MS);
 }
 
 const SharedArea workers_area = {
@@ -164,7 +164,7 @@ worker_connect(void)
 	/* The database's encoding is not known yet, and only SQL_ASCII needs no conversion to any. */
 	SetConfigOption("client_encoding", "SQL_ASCII", PGC_SUSET, PGC_S_OVERRIDE);
 	fix_worker_settings();
-	owner_rights_watch_process();
+	owner_privileges_watch_process();
 	database_settings_expect();
 
 	/* A database that forbids connections still has to follow the log. */
@@ -203,7 +203,7 @@ void
 worker_note_started(QuorumWorker number)
 {
 	if (pg_atomic_fetch_or_u32(&shared->started, 1u << number) == 0)
-		note_start(START_PATIENCE_MS);
+		note_start(START_TIMEOUT_MS);
 	worker_failures_watch(true);
 
 	/* Workers with a database connection do this in worker_connect(). */

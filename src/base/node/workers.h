@@ -49,7 +49,7 @@ extern bool worker_reload_config(void);
 /*
  * The only way for a worker into a database, which belongs to its owner.  The database's settings do
  * not affect the worker (base/util/fixed_settings.h), and its functions run as their owners
- * (base/util/owner_rights.h).
+ * (base/util/owner_privileges.h).
  */
 extern void worker_connect(void);
 
@@ -83,7 +83,7 @@ extern char *workers_missing_text(void);
 extern bool am_apply_worker;
 
 /* True in a worker that applies a large transaction while its chunks arrive. */
-extern bool am_ahead_worker;
+extern bool am_streaming_worker;
 
 extern const SharedArea workers_area;
 

@@ -30,13 +30,13 @@ as_other_node_begin(AsOtherNode *saved, Oid table_owner, const char *index_name)
 	saved->on_error.arg = saved;
 	saved->on_error.previous = error_context_stack;
 	error_context_stack = &saved->on_error;
-	owner_rights_assume(&saved->rights, table_owner);
+	owner_privileges_assume(&saved->privileges, table_owner);
 	fix_text_settings();
 }
 
 void
 as_other_node_end(AsOtherNode *saved)
 {
-	owner_rights_restore(&saved->rights);
+	owner_privileges_restore(&saved->privileges);
 	error_context_stack = saved->on_error.previous;
 }

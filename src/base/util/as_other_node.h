@@ -12,12 +12,12 @@
 
 #include "postgres.h"
 
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 
 typedef struct AsOtherNode
 {
 	const char *index_name;
-	OwnerRights rights;
+	OwnerPrivileges privileges;
 	ErrorContextCallback on_error;
 } AsOtherNode;
 

@@ -119,7 +119,7 @@ extern void capture_finish(QueryCall *call);
  * Called for each function in an expression, whenever the expression is initialized.  Built-in
  * functions have low OIDs.
  */
-extern void owner_rights_note_function(Oid function);
+extern void owner_privileges_note_function(Oid function);
 extern void local_effects_note_function(Oid function);
 extern void notifications_note_function(Oid function);
 extern void advisory_locks_note_function(Oid function);
@@ -146,9 +146,9 @@ extern void ddl_effects_note_access(ObjectAccessType access, Oid class_id, Oid o
 extern void locks_note_parsed(Query *query);
 
 /* Must the function be called through fmgr_hook, and therefore not be inlined? */
-extern bool owner_rights_claims(Oid function);
+extern bool owner_privileges_claims(Oid function);
 extern bool notifications_claims(Oid function);
-extern void owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum *state);
+extern void owner_privileges_around_function(FmgrHookEventType event, FmgrInfo *function, Datum *state);
 extern fmgr_hook_type others_function_hook;	/* the previous hook, which that function calls */
 
 /* After a client's authentication. */

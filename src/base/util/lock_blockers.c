@@ -35,7 +35,7 @@ waits_before(const BlockedProcsData *data, const BlockedProcData *blocked, int p
 
 /* Does the other process hold a conflicting lock, or request one earlier in the queue? */
 static bool
-is_in_the_way(const BlockedProcsData *data, const BlockedProcData *blocked, const LockInstanceData *own, const LockInstanceData *other)
+is_blocking(const BlockedProcsData *data, const BlockedProcData *blocked, const LockInstanceData *own, const LockInstanceData *other)
 {
 	LOCKMASK	conflicts = GetLockTagsMethodTable(&own->locktag)->conflictTab[own->waitLockMode];
 
@@ -61,7 +61,7 @@ find_blockers(int pid, int *count)
 			if (locks[j].pid == pid)
 				own = &locks[j];
 		for (int j = 0; own != NULL && j < blocked->num_locks; j++)
-			if (is_in_the_way(data, blocked, own, &locks[j]))
+			if (is_blocking(data, blocked, own, &locks[j]))
 			{
 				int			blocker = locks[j].leaderPid != 0 ? locks[j].leaderPid : locks[j].pid;	/* 0: the leader has ended */
 

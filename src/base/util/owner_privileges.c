@@ -1,12 +1,12 @@
 /*
- * owner_rights.c
- *	  Runs user code as the owner of its table; see owner_rights.h.
+ * owner_privileges.c
+ *	  Runs user code as the owner of its table; see owner_privileges.h.
  *
  * Process: any with a database connection.  Must never let code that an ordinary role wrote or
  * chose run as a superuser.
  *
- * To intercept a function, the server asks owner_rights_claims() when it looks the function up, and
- * then calls owner_rights_around_function() before and after each call.  Built-in functions are not
+ * To intercept a function, the server asks owner_privileges_claims() when it looks the function up, and
+ * then calls owner_privileges_around_function() before and after each call.  Built-in functions are not
  * looked up that way.  They are checked in the hook that the executor calls for each function of an
  * expression, and only immutable ones, which have no side effects, may be evaluated while an object
  * is defined.
@@ -39,7 +39,7 @@
 
 #include "base/util/hook_call.h"
 #include "base/util/internal_identity.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 
 
 fmgr_hook_type others_function_hook = NULL;
@@ -49,7 +49,7 @@ static bool runs_command = false;	/* one of the extension's, for a privileged ro
 static Oid	watched_owner = InvalidOid; /* owner of the object being defined */
 static bool looks_into_functions = false;
 
-static volatile int functions_under_way = 0;
+static volatile int running_functions = 0;
 static volatile uint32 function_calls = 0;
 static volatile bool ran_too_long = false;	/* the timer has canceled the current call */
 static Oid	failed_function = InvalidOid;
@@ -64,14 +64,14 @@ is_watching(void)
 /* ---- switching to the owner ---- */
 
 static void
-return_from(const OwnerRights *saved)
+return_from(const OwnerPrivileges *saved)
 {
 	XactReadOnly = saved->read_only;
 	SetUserIdAndSecContext(saved->user_id, saved->security_context);
 }
 
 void
-owner_rights_assume(OwnerRights *saved, Oid owner)
+owner_privileges_assume(OwnerPrivileges *saved, Oid owner)
 {
 	GetUserIdAndSecContext(&saved->user_id, &saved->security_context);
 	saved->read_only = XactReadOnly;
@@ -82,7 +82,7 @@ owner_rights_assume(OwnerRights *saved, Oid owner)
 }
 
 void
-owner_rights_restore(const OwnerRights *saved)
+owner_privileges_restore(const OwnerPrivileges *saved)
 {
 	AtEOXact_GUC(false, saved->guc_nest_level);
 	return_from(saved);
@@ -130,7 +130,7 @@ is_command(const FunctionFacts *function)
 }
 
 bool
-owner_rights_claims(Oid function)
+owner_privileges_claims(Oid function)
 {
 	FunctionFacts facts;
 
@@ -183,12 +183,12 @@ make_changed_call(PG_FUNCTION_ARGS)
 	const ChangedCall call = next_call;
 	Oid			outer_owner = watched_owner;
 	bool		outer_command = runs_command;
-	OwnerRights saved = {0};
+	OwnerPrivileges saved = {0};
 	volatile Datum result = 0;
 
 	fcinfo->flinfo->fn_addr = call.function;
 	if (OidIsValid(call.role))
-		owner_rights_assume(&saved, call.role);
+		owner_privileges_assume(&saved, call.role);
 	PG_TRY();
 	{
 		watched_owner = call.watched_owner;
@@ -336,12 +336,12 @@ note_call(FmgrHookEventType event, Oid function)
 	{
 		failed_function = InvalidOid;
 		function_calls++;
-		if (functions_under_way == 0)
+		if (running_functions == 0)
 			ran_too_long = false;
-		functions_under_way++;
+		running_functions++;
 		return;
 	}
-	functions_under_way = Max(functions_under_way - 1, 0);
+	running_functions = Max(running_functions - 1, 0);
 
 	/* A function may have caught the error of one that it called. */
 	if (event == FHET_END || is_cancel_request())
@@ -351,28 +351,28 @@ note_call(FmgrHookEventType event, Oid function)
 }
 
 Oid
-owner_rights_failed_function(void)
+owner_privileges_failed_function(void)
 {
 	return failed_function;
 }
 
 void
-owner_rights_forget_failed_function(void)
+owner_privileges_forget_failed_function(void)
 {
 	failed_function = InvalidOid;
-	functions_under_way = 0;
+	running_functions = 0;
 }
 
 /* Runs in a signal handler, and sets the same flags as a query cancel. */
 void
-owner_rights_stop_long_function(int interval_ms)
+owner_privileges_stop_long_function(int interval_ms)
 {
 	static uint32 last_call = 0;
 	static int	running_ms = 0;
 
-	running_ms = functions_under_way > 0 && last_call == function_calls ? running_ms + interval_ms : 0;
+	running_ms = running_functions > 0 && last_call == function_calls ? running_ms + interval_ms : 0;
 	last_call = function_calls;
-	if (running_ms < OWNER_RIGHTS_LONGEST_FUNCTION_MS)
+	if (running_ms < OWNER_PRIVILEGES_LONGEST_FUNCTION_MS)
 		return;
 	ran_too_long = true;
 	InterruptPending = true;
@@ -381,7 +381,7 @@ owner_rights_stop_long_function(int interval_ms)
 }
 
 void
-owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum *datum)
+owner_privileges_around_function(FmgrHookEventType event, FmgrInfo *function, Datum *datum)
 {
 	FunctionState *state = (FunctionState *) DatumGetPointer(*datum);
 
@@ -404,7 +404,7 @@ owner_rights_around_function(FmgrHookEventType event, FmgrInfo *function, Datum 
 /* ---- expressions evaluated while an object is defined ---- */
 
 pg_attribute_hot void
-owner_rights_note_function(Oid function)
+owner_privileges_note_function(Oid function)
 {
 	/* An extension's script had the same privileges on the origin, if a superuser ran it there. */
 	if (OidIsValid(watched_owner) && function < FirstNormalObjectId && superuser() &&
@@ -419,7 +419,7 @@ owner_rights_note_function(Oid function)
 }
 
 void
-owner_rights_watch(Oid owner, void (*action) (void *argument), void *argument)
+owner_privileges_watch(Oid owner, void (*action) (void *argument), void *argument)
 {
 	Oid			outer_owner = watched_owner;
 
@@ -436,7 +436,7 @@ owner_rights_watch(Oid owner, void (*action) (void *argument), void *argument)
 }
 
 void
-owner_rights_look_into_functions(void (*action) (void *argument), void *argument)
+owner_privileges_look_into_functions(void (*action) (void *argument), void *argument)
 {
 	bool		before = looks_into_functions;
 
@@ -484,13 +484,13 @@ index_calls_functions_of_users(Relation index)
 }
 
 void
-owner_rights_watch_process(void)
+owner_privileges_watch_process(void)
 {
 	process_is_watched = true;
 }
 
 void
-owner_rights_watch_session(void)
+owner_privileges_watch_session(void)
 {
 	runs_command = true;
 }

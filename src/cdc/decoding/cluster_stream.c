@@ -32,8 +32,8 @@
 #include "cdc/decoding/message_positions.h"
 #include "cdc/decoding/publication_tables.h"
 #include "cdc/slots/anchor.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/markers.h"
 

@@ -25,15 +25,15 @@
 #include "base/util/wait.h"
 #include "cdc/decoding/diversion.h"
 #include "cdc/slots/slot_requests.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
 
 /* Long enough for a consumer to try all its other hosts, with a pause after each. */
 #define DIVERSION_MS (60 * 1000)
 #define MAX_DIVERSIONS 32
 
 /* An ordinary election is no reason to end a stream. */
-#define MIN_QUORUM_PATIENCE_MS 2000
+#define MIN_QUORUM_TIMEOUT_MS 2000
 #define MIN_SILENCE_MS 10000
 
 #define CATCH_UP_TIMEOUT_MS 20000
@@ -90,26 +90,26 @@ cluster_slots_are_supported(void)
 
 /* A worker that hangs, as on a dead disk, cannot notice that it has lost the quorum. */
 static bool
-consensus_is_silent(int patience_ms)
+consensus_is_silent(int max_wait_ms)
 {
 	/* Read without the lock, which that worker may hold. */
 	TimestampTz seen_at = *(volatile TimestampTz *) &QuorumShmem->consensus_seen_at;
 
 	return seen_at != 0 &&
-		TimestampDifferenceExceeds(seen_at, GetCurrentTimestamp(), Max(patience_ms, MIN_SILENCE_MS));
+		TimestampDifferenceExceeds(seen_at, GetCurrentTimestamp(), Max(max_wait_ms, MIN_SILENCE_MS));
 }
 
 /* A sentence, or NULL if this node can serve cluster slots. */
 static const char *
 node_problem(void)
 {
-	int			patience_ms = Max(2 * quorum_election_timeout_ms, MIN_QUORUM_PATIENCE_MS);
+	int			max_wait_ms = Max(2 * quorum_election_timeout_ms, MIN_QUORUM_TIMEOUT_MS);
 
 	if (shmem_is_witness())
 		return "This node is a witness, and has no tables.";
-	if (read_round_ms_without_quorum() > (uint64) patience_ms)
+	if (read_round_ms_without_quorum() > (uint64) max_wait_ms)
 		return "This node has no quorum.";
-	if (consensus_is_silent(patience_ms))
+	if (consensus_is_silent(max_wait_ms))
 		return "The consensus worker of this node does not respond.";
 	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0)
 		return "Apply has stopped on this node.";

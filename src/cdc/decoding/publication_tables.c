@@ -22,7 +22,7 @@
 #include "utils/syscache.h"
 
 #include "cdc/decoding/publication_tables.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 PG_FUNCTION_INFO_V1(quorum_publication_tables);
 

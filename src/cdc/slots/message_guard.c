@@ -16,7 +16,7 @@
 #include "base/node/workers.h"
 #include "cdc/slots/message_guard.h"
 #include "cdc/slots/slot_catalog.h"
-#include "transaction/capture/local_effects.h"
+#include "transaction/capture/effects/local_effects.h"
 #include "transaction/reads/read_barrier.h"
 
 static bool

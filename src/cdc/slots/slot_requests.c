@@ -19,7 +19,7 @@
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
 #include "cdc/slots/slot_requests.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
 
 #define REQUEST_TIMEOUT_MS 30000
 #define COPIES_TIMEOUT_MS 1500	/* below the shortest connect_timeout of libpq */

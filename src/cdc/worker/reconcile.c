@@ -11,7 +11,7 @@
 #include "cdc/worker/retention.h"
 #include "cdc/worker/server_slots.h"
 #include "cdc/worker/slot_state.h"
-#include "ipc/known_nodes.h"
+#include "ipc/status/known_nodes.h"
 #include "log/markers/markers.h"
 
 /* NULL: the slot has no row, although a later one of its name may have. */

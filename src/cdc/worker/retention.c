@@ -14,7 +14,7 @@
 #include "cdc/worker/retention.h"
 #include "cdc/worker/server_slots.h"
 #include "cdc/worker/slot_state.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/markers/markers.h"
 
 static int64

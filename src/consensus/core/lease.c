@@ -37,11 +37,11 @@
  *	11. The host publishes the end of a lease before it sends any message of that step
  *		(published_state.c).
  *	12. A reader reads the lease, then the index that goes with it, then the clock
- *		(ipc/read_lease.h).
+ *		(ipc/reads/read_lease.h).
  *	13. That index covers the slots that other nodes may know to be chosen (told_slot), and those
  *		that an earlier leader may have announced (ready_slot).  A read need not wait for slots that
  *		only this node knows to be chosen: only its own clients can have seen them, and the host
- *		covers those itself (turn_told_index in ipc/turn.h).
+ *		covers those itself (turn_told_index in ipc/proposals/turn.h).
  *
  * Proof that nothing new is chosen without the leader's knowledge during the lease.  Ballot b leads
  * under configuration c, and a majority Q of c's voters is bound to b.  A higher ballot can choose
@@ -229,7 +229,7 @@ lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message)
 }
 
 bool
-lease_give_up(PaxosCore *core)
+lease_release(PaxosCore *core)
 {
 	bool		had = core->lease_from_ms != UINT64_MAX && core->settings.lease_ms > 0;
 

@@ -137,7 +137,7 @@ static void
 begin_step(PaxosCore *core, uint64_t now_ms, uint64_t random)
 {
 	effects_begin(core);
-	patience_excuse(core, now_ms > core->now_ms ? now_ms - core->now_ms : 0);
+	timeouts_extend(core, now_ms > core->now_ms ? now_ms - core->now_ms : 0);
 	core->now_ms = max_u64(core->now_ms, now_ms);
 	core->random_state ^= random;
 }
@@ -320,7 +320,7 @@ paxos_step(PaxosCore *core, const PaxosEvent *event, PaxosEffects *effects)
 			reads_on_event(core, event->read_id);
 			break;
 		case PAXOS_EVENT_TRAFFIC:
-			patience_on_traffic(core, event->peer_id);
+			timeouts_on_traffic(core, event->peer_id);
 			break;
 		case PAXOS_EVENT_TRANSFER:
 			transfer_on_event(core, event->peer_id);
@@ -365,7 +365,7 @@ paxos_set_awaited(PaxosCore *core, PaxosSlot slot)
 	if (slot <= core->awaited_slot)
 		return;
 	core->awaited_slot = slot;
-	thrift_pause(core);
+	thrifty_pause(core);
 }
 
 void

@@ -357,7 +357,7 @@ extern void paxos_set_performed(PaxosCore *core, PaxosSlot slot);
 /* Up to there readers of other nodes wait to hear what is chosen: a leader tells at once.  Of what comes behind it others hear some milliseconds later. */
 extern void paxos_set_awaited(PaxosCore *core, PaxosSlot slot);
 
-/* A leader asks members that a quorum can do without once a slot has waited so long to be chosen; slots that are chosen they get later (thrift.c).  0, as at the beginning: all at once. */
+/* A leader asks members that a quorum can do without once a slot has waited so long to be chosen; slots that are chosen they get later (thrifty.c).  0, as at the beginning: all at once. */
 extern void paxos_set_spare_delay(PaxosCore *core, uint32_t delay_ms);
 
 /*

@@ -11,12 +11,12 @@
  *	 base.c			a start behind slots that are gone
  *	 election.c		role, leader_id, ballot; phase 1
  *	 proposer.c		phase 2 of the leader
- *	 thrift.c		who is asked to accept at once, and who a moment later
+ *	 thrifty.c		who is asked to accept at once, and who a moment later
  *	 transfer.c		the end of a term that is meant: hand-over, and a leader that is no voter any more
  *	 proposals.c	what this node proposed and has not yet learned
  *	 reads.c		read indexes
  *	 lease.c		for how long an answer to a heartbeat binds, and what the leader may conclude
- *	 patience.c		what of the time that passes is nobody's silence
+ *	 timeouts.c		what of the time that passes is nobody's silence
  *	 config.c		members and quorums
  *
  * Order of slots that always holds:  hinted_slot <= delivered_slot <= chosen_slot,  window.base_slot <= delivered_slot + 1.
@@ -110,7 +110,7 @@ typedef enum CandidatePhase
 	PHASE_PREPARE
 } CandidatePhase;
 
-/* How long slots wait for a spare member (thrift.c).  All zero: none do. */
+/* How long slots wait for a spare member (thrifty.c).  All zero: none do. */
 typedef struct HeldSlots
 {
 	uint64_t	until_ms;		/* at the latest */
@@ -435,10 +435,10 @@ extern uint32_t proposer_count_answering(const PaxosCore *core, uint64_t now_ms,
 extern bool proposer_quorum_is_fresh(const PaxosCore *core, uint64_t now_ms);
 extern uint64_t proposer_deadline(const PaxosCore *core);
 
-/* ---- thrift.c ---- */
-extern bool thrift_holds_back(PaxosCore *core, Peer *peer);
-extern uint64_t thrift_deadline(const Peer *peer);
-extern void thrift_pause(PaxosCore *core);	/* somebody waits for more than a quorum */
+/* ---- thrifty.c ---- */
+extern bool thrifty_holds_back(PaxosCore *core, Peer *peer);
+extern uint64_t thrifty_deadline(const Peer *peer);
+extern void thrifty_pause(PaxosCore *core);	/* somebody waits for more than a quorum */
 
 /* ---- transfer.c ---- */
 extern void transfer_on_event(PaxosCore *core, uint32_t target_id);
@@ -475,9 +475,9 @@ extern bool reads_probe(PaxosCore *core);	/* begins a round without heartbeats; 
 extern void reads_flush(PaxosCore *core);
 extern uint64_t reads_deadline(const PaxosCore *core);
 
-/* ---- patience.c ---- */
-extern void patience_excuse(PaxosCore *core, uint64_t elapsed_ms);	/* at the head of each step, with the time since the last one */
-extern void patience_on_traffic(PaxosCore *core, uint32_t peer_id);
+/* ---- timeouts.c ---- */
+extern void timeouts_extend(PaxosCore *core, uint64_t elapsed_ms);	/* at the head of each step, with the time since the last one */
+extern void timeouts_on_traffic(PaxosCore *core, uint32_t peer_id);
 
 /* ---- lease.c ---- */
 extern void lease_begin_life(PaxosCore *core);
@@ -491,7 +491,7 @@ extern uint64_t lease_bound_for_ms(const PaxosCore *core, uint64_t sent_ms);
 extern void lease_begin_term(PaxosCore *core);
 extern uint64_t lease_wanted_ms(const PaxosCore *core);	/* what the answer to a heartbeat that is sent now is to bind to */
 extern void lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message);
-extern bool lease_give_up(PaxosCore *core);	/* before HAND_OVER is sent; true: those that are bound are to be told */
+extern bool lease_release(PaxosCore *core);	/* before HAND_OVER is sent; true: those that are bound are to be told */
 extern void lease_take_up_again(PaxosCore *core);
 extern uint64_t lease_until_ms(const PaxosCore *core);	/* 0: no lease */
 

@@ -298,7 +298,7 @@ proposals_on_forward(PaxosCore *core, uint32_t from, const PaxosMessage *message
 
 	if (!is_leader(core) || peer == NULL)
 		return;
-	thrift_pause(core);
+	thrifty_pause(core);
 	for (uint32_t i = 0; i < message->entry_count; i++)
 	{
 		const PaxosMessageEntry *entry = &message->entries[i];

@@ -641,7 +641,7 @@ proposer_tell_chosen(PaxosCore *core, Peer *peer)
 		send_heartbeat(core, peer, false);
 	if (peer->next_send_slot > core->chosen_slot)
 		return;
-	thrift_pause(core);			/* it lacks the values */
+	thrifty_pause(core);		/* it lacks the values */
 	core->send_due = true;
 }
 
@@ -713,7 +713,7 @@ flush_peer(PaxosCore *core, Peer *peer, bool heartbeat_is_due, BuiltAccept *last
 	if (!peer->is_known || !peer->link_up)
 		return;
 	resend_if_late(core, peer);
-	if (!thrift_holds_back(core, peer))
+	if (!thrifty_holds_back(core, peer))
 		send_accepts(core, peer, last);
 	if (needs_teaching(core, peer))
 		learner_teach(core, peer, peer->accepted_slot + 1, first_held_slot(core) - 1);
@@ -773,7 +773,7 @@ proposer_deadline(const PaxosCore *core)
 		if (peer->link_up && peer->announce_deadline_ms != 0)
 			deadline_ms = min_u64(deadline_ms, peer->announce_deadline_ms);
 		if (peer->link_up && peer->is_known)
-			deadline_ms = min_u64(deadline_ms, thrift_deadline(peer));
+			deadline_ms = min_u64(deadline_ms, thrifty_deadline(peer));
 		if (peer->link_up && is_waiting_for(core, peer))
 			deadline_ms = min_u64(deadline_ms, resend_deadline_ms(core, peer));
 		if (needs_teaching(core, peer))

@@ -1,5 +1,5 @@
 /*
- * thrift.c
+ * thrifty.c
  *	  Thrifty quorums: decides which members the leader sends slots to at once, and which later.
  *
  * Process: consensus worker, tests.  Must never affect the outcome: any majority is a quorum, and a
@@ -32,7 +32,7 @@
 #define FARTHER_MS 3			/* more than clock resolution and brief load explain */
 
 void
-thrift_pause(PaxosCore *core)
+thrifty_pause(PaxosCore *core)
 {
 	core->thrifty_from_ms = core->now_ms + core->settings.election_timeout_ms;
 }
@@ -51,7 +51,7 @@ goes_before(const Peer *peer, const Peer *other)
  * that are responsive, have accepted the last late slot, and are not farther away than the peer.
  */
 static bool
-is_spare(const PaxosCore *core, const Peer *peer)
+is_outside_quorum(const PaxosCore *core, const Peer *peer)
 {
 	uint32_t	voter_count = config_self_is_voter(core);
 
@@ -74,14 +74,14 @@ may_wait(const PaxosCore *core, const Peer *peer)
 	return core->spare_delay_ms > 0 && core->now_ms >= core->thrifty_from_ms &&
 		core->barrier_slot == 0 && peer->next_send_slot < core->next_slot &&
 		core->next_slot - peer->next_send_slot < HELD_SLOTS &&
-		peer->next_send_slot > core->large_slot && is_spare(core, peer);
+		peer->next_send_slot > core->large_slot && is_outside_quorum(core, peer);
 }
 
 static void
 note_late(PaxosCore *core, PaxosSlot slot)
 {
 	if (core->was_late && slot != core->late_slot)	/* several spare members report the same slot */
-		thrift_pause(core);
+		thrifty_pause(core);
 	core->was_late = true;
 	core->late_slot = slot;
 }
@@ -96,7 +96,7 @@ watch_open_slot(const PaxosCore *core, HeldSlots *held)
 
 /* Called at each flush.  Returns true if no slots should be sent to the peer yet. */
 bool
-thrift_holds_back(PaxosCore *core, Peer *peer)
+thrifty_holds_back(PaxosCore *core, Peer *peer)
 {
 	HeldSlots	held = peer->held;
 
@@ -122,7 +122,7 @@ thrift_holds_back(PaxosCore *core, Peer *peer)
 }
 
 uint64_t
-thrift_deadline(const Peer *peer)
+thrifty_deadline(const Peer *peer)
 {
 	const HeldSlots *held = &peer->held;
 

@@ -1,5 +1,5 @@
 /*
- * patience.c
+ * timeouts.c
  *	  Extends timeouts by time for which a peer is not to blame: this node was too busy to receive,
  *	  or its messages were still queued on its own host.
  *
@@ -26,7 +26,7 @@ paxos_was_busy(PaxosCore *core, uint64_t busy_ms)
 }
 
 void
-patience_excuse(PaxosCore *core, uint64_t elapsed_ms)
+timeouts_extend(PaxosCore *core, uint64_t elapsed_ms)
 {
 	uint64_t	busy_ms = min_u64(core->busy_ms, elapsed_ms);
 
@@ -47,7 +47,7 @@ patience_excuse(PaxosCore *core, uint64_t elapsed_ms)
 
 /* Data for the peer is still queued.  The timeout for its reply starts once all of it is sent. */
 void
-patience_on_traffic(PaxosCore *core, uint32_t peer_id)
+timeouts_on_traffic(PaxosCore *core, uint32_t peer_id)
 {
 	Peer	   *peer = config_peer(core, peer_id);
 	uint64_t	answer_ms = core->now_ms + core->settings.resend_interval_ms;

@@ -66,7 +66,7 @@ send_hand_over(PaxosCore *core, const Peer *target)
 {
 	PaxosMessage *hand_over = core_new_message(core, PAXOS_MESSAGE_HAND_OVER);
 
-	if (lease_give_up(core))
+	if (lease_release(core))
 		proposer_release_peers(core);
 	core->told_slot = core->chosen_slot;
 	hand_over->ballot = core->ballot;
@@ -95,7 +95,7 @@ transfer_on_event(PaxosCore *core, uint32_t target_id)
 	core->transfer_deadline_ms = core->now_ms + core->settings.election_timeout_ms;
 	core->hand_over_ms = core->now_ms;
 	core->send_due = true;
-	thrift_pause(core);			/* the target is to have all */
+	thrifty_pause(core);		/* the target is to have all */
 }
 
 /* Step 2: everything that was placed is chosen, and the target has it. */

@@ -33,7 +33,7 @@
 #define ADDRESSES_PATH QUORUM_DIRECTORY "/addresses"
 #define ADDRESSES_TEMPORARY_PATH QUORUM_DIRECTORY "/addresses.tmp"
 
-#define PATIENCE_US (250 * INT64CONST(1000))
+#define TIMEOUT_US (250 * INT64CONST(1000))
 
 #define KNOWN_NAMES (2 * QUORUM_MAX_MEMBERS)
 
@@ -354,17 +354,17 @@ resolver_run(Resolver *resolver, int64 now_us, char *why, size_t why_size)
 
 	if (resolver->host[0] == '\0')
 		return RESOLVER_READY;
-	if (resolver->patient_until_us == 0)
+	if (resolver->wait_until_us == 0)
 	{
 		/* Do not wait for a lookup that has been pending since an earlier attempt. */
-		resolver->patient_until_us = resolver->under_way == NULL ? now_us + PATIENCE_US : now_us;
+		resolver->wait_until_us = resolver->under_way == NULL ? now_us + TIMEOUT_US : now_us;
 		if (resolver->under_way == NULL)
 			start_lookup(resolver);
 	}
 	error = take_answer(resolver);
-	if (error == EAI_INPROGRESS && (resolver->address_count == 0 || now_us < resolver->patient_until_us))
+	if (error == EAI_INPROGRESS && (resolver->address_count == 0 || now_us < resolver->wait_until_us))
 		return RESOLVER_WAITS;
-	resolver->patient_until_us = 0;
+	resolver->wait_until_us = 0;
 	if (resolver->address_count > 0)
 		return RESOLVER_READY;
 	snprintf(why, why_size, "could not translate host name \"%s\" to address: %s", resolver->host, gai_strerror(error));

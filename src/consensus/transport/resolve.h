@@ -28,7 +28,7 @@ typedef struct Resolver
 	 * When the current attempt stops waiting for the lookup and uses known addresses; 0 between
 	 * attempts.
 	 */
-	int64		patient_until_us;
+	int64		wait_until_us;
 } Resolver;
 
 typedef enum ResolverState

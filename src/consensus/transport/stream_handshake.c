@@ -20,8 +20,8 @@
 #include "base/node/shmem.h"
 #include "consensus/transport/stream_handshake.h"
 #include "consensus/transport/transport.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_problems.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_problems.h"
 
 static uint64
 parse_uint64(const char *text, int base, const char *argument_name)

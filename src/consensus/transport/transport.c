@@ -28,7 +28,7 @@
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/peer.h"
 #include "consensus/transport/transport.h"
-#include "ipc/polling.h"
+#include "ipc/proposals/polling.h"
 
 #define WAIT_SET_EVENTS (2 * QUORUM_MAX_MEMBERS + 4)
 

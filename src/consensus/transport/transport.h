@@ -140,7 +140,7 @@ extern void transport_flush(void);
 /*
  * Waits until a socket or the worker's latch is ready or the timeout passes (0: only looks; negative: no end), moves connections
  * on, and calls back for every frame that has arrived, up to a bound per call.  Does not sleep if something is left to do.
- * May poll for a moment before the timeout begins (ipc/polling.h).  Returns true if the latch was set (and resets it).  wait: what pg_stat_activity says meanwhile.
+ * May poll for a moment before the timeout begins (ipc/proposals/polling.h).  Returns true if the latch was set (and resets it).  wait: what pg_stat_activity says meanwhile.
  */
 extern bool transport_wait(long timeout_ms, QuorumWait wait);
 

@@ -1,11 +1,11 @@
 /*
- * database_turn.c
- *	  The slots of the database workers, and the one task; see database_turn.h.
+ * database_tasks.c
+ *	  The slots of the database workers, and the one task; see database_tasks.h.
  *
  * Invariants
- *	 1. At most one worker has the turn.  It gives the turn back only after its transaction has ended,
+ *	 1. At most one worker has a task.  It reports the result only after its transaction has ended,
  *		also when it exits.  So two processes never apply entries at the same time.
- *	 2. The task belongs to that worker, and to the apply worker while no other has the turn.
+ *	 2. The task belongs to that worker, and to the apply worker while no other runs it.
  *	 3. A worker that is leaving gets no task.  Its database may have a new worker meanwhile.
  *
  * Locks: a spinlock of its own.  Latches are set and signals sent after it is released.
@@ -26,8 +26,8 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
-#include "ipc/database_turn.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/apply/worker_slots.h"
 
 #define IDLE_MS 60000
 #define COLD_MS 5000			/* a worker that has been idle this long is the first to be evicted */
@@ -48,10 +48,10 @@ typedef struct WorkerSlot
 	int64		used_at;		/* monotonic_us() */
 } WorkerSlot;
 
-typedef struct DatabaseTurn
+typedef struct DatabaseTasks
 {
 	slock_t		mutex;
-	WorkerSlot *volatile holder;	/* of the turn, or NULL; also read without the mutex */
+	WorkerSlot *volatile holder;	/* of the task, or NULL; also read without the mutex */
 	bool		is_returned;	/* the last holder has finished the task */
 	bool		was_exit_expected;	/* of the last holder */
 	volatile bool has_begun;	/* the holder is connected, and watches its own lock waits */
@@ -59,20 +59,20 @@ typedef struct DatabaseTurn
 	Deadline	lacks_slots_until;
 	DatabaseTask task;
 	WorkerSlot	slots[FLEXIBLE_ARRAY_MEMBER];
-} DatabaseTurn;
+} DatabaseTasks;
 
 /* One more than there can be workers, so that a request always finds a free one. */
 #define SLOT_COUNT (max_worker_processes + 1)
 #define FOREACH_SLOT(slot) \
 	for (WorkerSlot *slot = shared->slots; slot < shared->slots + SLOT_COUNT; slot++)
 
-static DatabaseTurn *shared = NULL;
+static DatabaseTasks *shared = NULL;
 static WorkerSlot *own = NULL;	/* in a database worker */
 
 static Size
 shared_size(void)
 {
-	return add_size(offsetof(DatabaseTurn, slots), mul_size(SLOT_COUNT, sizeof(WorkerSlot)));
+	return add_size(offsetof(DatabaseTasks, slots), mul_size(SLOT_COUNT, sizeof(WorkerSlot)));
 }
 
 static void
@@ -81,7 +81,7 @@ initialize_shared(void)
 	SpinLockInit(&shared->mutex);
 }
 
-const SharedArea database_turn_area = {
+const SharedArea database_tasks_area = {
 	.name = "pg_quorum database turn",
 	.pointer = &shared,
 	.get_size = shared_size,
@@ -102,7 +102,7 @@ free_slot(WorkerSlot *slot)
 }
 
 static void
-wake_lender(void)
+wake_apply_worker(void)
 {
 	Latch	   *latch = *(Latch *volatile *) &QuorumShmem->apply_latch;
 
@@ -117,10 +117,10 @@ static uint32
 dismiss(WorkerSlot *slot, Oid database)
 {
 	WorkerSlot	seen = {0};
-	bool		has_turn;
+	bool		has_task;
 
 	SpinLockAcquire(&shared->mutex);
-	has_turn = shared->holder == slot;
+	has_task = shared->holder == slot;
 	if (OidIsValid(slot->database) && slot != own && (!OidIsValid(database) || slot->database == database))
 	{
 		seen = *slot;
@@ -129,7 +129,7 @@ dismiss(WorkerSlot *slot, Oid database)
 			free_slot(slot);	/* its process will find that it is not wanted */
 	}
 	SpinLockRelease(&shared->mutex);
-	if (seen.pid != 0 && has_turn)
+	if (seen.pid != 0 && has_task)
 		(void) kill(seen.pid, SIGTERM);
 	else if (seen.pid != 0)
 		SetLatch(seen.latch);
@@ -245,7 +245,7 @@ applier_pid(void)
 /* ---- the apply worker ---- */
 
 void
-database_turn_reclaim(void)
+database_task_reclaim(void)
 {
 	WorkerSlot *holder = shared->holder;
 
@@ -254,11 +254,11 @@ database_turn_reclaim(void)
 }
 
 DatabaseTask *
-database_turn_new_task(DatabaseTaskKind kind, Oid database, const char *name)
+database_task_new(DatabaseTaskKind kind, Oid database, const char *name)
 {
 	DatabaseTask *task = &shared->task;
 
-	database_turn_reclaim();
+	database_task_reclaim();
 	task->kind = kind;
 	task->database = database;
 	strlcpy(NameStr(task->database_name), name, NAMEDATALEN);
@@ -268,7 +268,7 @@ database_turn_new_task(DatabaseTaskKind kind, Oid database, const char *name)
 	return task;
 }
 
-/* Gives the turn to the database's slot, or else to a free one.  Returns a copy of the slot. */
+/* Gives the task to the database's slot, or else to a free one.  Returns a copy of the slot. */
 static WorkerSlot
 offer_task(void)
 {
@@ -323,8 +323,8 @@ start_process(uint32 ticket)
 	return handle;
 }
 
-LendOutcome
-database_turn_lend(void)
+TaskOutcome
+database_task_run(void)
 {
 	WorkerSlot	slot = offer_task();
 	BackgroundWorkerHandle *handle = NULL;
@@ -335,15 +335,15 @@ database_turn_lend(void)
 		SetLatch(slot.latch);
 	else if (slot.ticket == 0 || (handle = start_process(slot.ticket)) == NULL)
 	{
-		database_turn_reclaim();
+		database_task_reclaim();
 		note_lack_of_slots();
-		return LEND_NO_SLOT;
+		return TASK_NO_SLOT;
 	}
 	while (shared->holder != NULL)
 	{
 		/* A process that exits before it has attached leaves its slot behind. */
 		if (handle != NULL && GetBackgroundWorkerPid(handle, &pid) == BGWH_STOPPED)
-			database_turn_reclaim();
+			database_task_reclaim();
 		else
 			wait_a_moment(POLL_MS, WAIT_APPLY_MAIN);
 
@@ -354,8 +354,8 @@ database_turn_lend(void)
 	pg_read_barrier();
 	SetLatch(MyLatch);			/* the wait may have consumed a wakeup for the main loop */
 	if (shared->is_returned)
-		return LEND_RETURNED;
-	return shared->was_exit_expected ? LEND_WORKER_ENDED : LEND_WORKER_EXITED;
+		return TASK_FINISHED;
+	return shared->was_exit_expected ? TASK_WORKER_ENDED : TASK_WORKER_EXITED;
 }
 
 /* ---- database workers ---- */
@@ -367,11 +367,11 @@ detach(int code, Datum argument)
 	free_slot(own);
 	SpinLockRelease(&shared->mutex);
 	own = NULL;
-	wake_lender();
+	wake_apply_worker();
 }
 
 bool
-database_turn_attach(Datum argument)
+database_worker_attach(Datum argument)
 {
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
@@ -390,32 +390,32 @@ database_turn_attach(Datum argument)
 }
 
 DatabaseTask *
-database_turn_await(void)
+database_task_await(void)
 {
 	Deadline	deadline = deadline_in_ms(IDLE_MS);
 
 	for (;;)
 	{
 		bool		is_late = deadline_has_passed(deadline);
-		bool		has_turn;
+		bool		has_task;
 		bool		is_leaving;
 
 		SpinLockAcquire(&shared->mutex);
-		has_turn = shared->holder == own;
-		shared->has_begun |= has_turn;
-		own->is_leaving |= is_late && !has_turn;
+		has_task = shared->holder == own;
+		shared->has_begun |= has_task;
+		own->is_leaving |= is_late && !has_task;
 		is_leaving = own->is_leaving;
 		SpinLockRelease(&shared->mutex);
 		if (is_leaving)
 			return NULL;
-		if (has_turn)
+		if (has_task)
 			return &shared->task;
 		(void) wait_until(deadline, worker_report_statistics(IDLE_MS), WAIT_APPLY_MAIN);
 	}
 }
 
 void
-database_turn_return(void)
+database_task_finish(void)
 {
 	SpinLockAcquire(&shared->mutex);
 	own->is_leaving |= shared->task.kind == TASK_SURVEY;
@@ -423,5 +423,5 @@ database_turn_return(void)
 	pg_write_barrier();
 	shared->holder = NULL;
 	SpinLockRelease(&shared->mutex);
-	wake_lender();
+	wake_apply_worker();
 }

@@ -1,20 +1,20 @@
 /*
- * database_turn.h
- *	  The apply worker lends its turn to a worker in a tagged database, and waits.
+ * database_tasks.h
+ *	  The apply worker hands a task to a worker in a tagged database, and waits.
  *
  * A process cannot change databases, so each tagged database (base/catalog/instance.h) that has
  * entries to apply gets a database worker.  It is started on demand, and exits when it has been idle
  * for a minute, or when its slot of max_worker_processes is needed.  There is one task at a time.
- * replica/apply/rounds.c makes the tasks, and database_worker.c carries them out.
+ * replica/apply/databases/rounds.c makes the tasks, and database_worker.c carries them out.
  */
-#ifndef QUORUM_DATABASE_TURN_H
-#define QUORUM_DATABASE_TURN_H
+#ifndef QUORUM_DATABASE_TASKS_H
+#define QUORUM_DATABASE_TASKS_H
 
 #include "postgres.h"
 
 #include "base/node/shmem.h"
 #include "base/util/shared_area.h"
-#include "ipc/database_positions.h"
+#include "ipc/positions/database_positions.h"
 #include "log/entries/confirmation.h"
 
 #define DATABASE_WORKER_NAME "quorum database worker"
@@ -74,34 +74,34 @@ typedef struct DatabaseTask
 	uint64		last_own_commit;	/* the last one that a client committed here */
 } DatabaseTask;
 
-typedef enum LendOutcome
+typedef enum TaskOutcome
 {
-	LEND_RETURNED,				/* the task has its results */
-	LEND_NO_SLOT,
-	LEND_WORKER_ENDED,			/* like the next, but we have asked for it */
-	LEND_WORKER_EXITED			/* it may have done a part of the task */
-} LendOutcome;
+	TASK_FINISHED,				/* the task has its results */
+	TASK_NO_SLOT,
+	TASK_WORKER_ENDED,			/* like the next, but we have asked for it */
+	TASK_WORKER_EXITED			/* it may have done a part of the task */
+} TaskOutcome;
 
 /* ---- the apply worker ---- */
 
 /*
- * Ends the worker that still has the turn because the wait for it was interrupted, or because an
+ * Ends the worker that still has a task because the wait for it was interrupted, or because an
  * earlier apply worker has exited.  Call before anything is applied.
  */
-extern void database_turn_reclaim(void);
+extern void database_task_reclaim(void);
 
 /* Returns the task in shared memory, to be filled in.  It keeps its results until the next call. */
-extern DatabaseTask *database_turn_new_task(DatabaseTaskKind kind, Oid database, const char *name);
-extern LendOutcome database_turn_lend(void);
+extern DatabaseTask *database_task_new(DatabaseTaskKind kind, Oid database, const char *name);
+extern TaskOutcome database_task_run(void);
 
 /* ---- database workers ---- */
 
 /* Takes the worker's slot until the process exits.  Returns false if it is no longer wanted. */
-extern bool database_turn_attach(Datum argument);
+extern bool database_worker_attach(Datum argument);
 
 /* Returns NULL when the worker is to exit. */
-extern DatabaseTask *database_turn_await(void);
-extern void database_turn_return(void);
+extern DatabaseTask *database_task_await(void);
+extern void database_task_finish(void);
 
 /* ---- any process ---- */
 
@@ -126,6 +126,6 @@ extern void database_workers_evict_cold(void);
 /* Was a worker evicted, or was there no slot for one, within the last minute? */
 extern bool database_workers_lack_slots(void);
 
-extern const SharedArea database_turn_area;
+extern const SharedArea database_tasks_area;
 
-#endif							/* QUORUM_DATABASE_TURN_H */
+#endif							/* QUORUM_DATABASE_TASKS_H */

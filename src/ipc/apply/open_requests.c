@@ -13,7 +13,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/lock_blockers.h"
-#include "ipc/open_requests.h"
+#include "ipc/apply/open_requests.h"
 #include "log/entries/confirmation.h"
 #include "log/entries/writeset.h"
 
@@ -114,14 +114,14 @@ closes(OpenRequest *request, const LogItem *item, const char *payload)
 {
 	uint64		group = pg_atomic_read_u64(&request->group);
 	WriteSetHeader header;
-	PieceHead	head;
+	ChunkHead	head;
 
 	if (group == 0 || item->origin != request->origin)
 		return false;
 	if (item->incarnation > request->incarnation)
 		return true;
-	if (piece_peek(payload, item->length, &head))
-		return head.kind == PIECE_GIVEN_UP && head.group == group;
+	if (chunk_peek(payload, item->length, &head))
+		return head.kind == CHUNK_CANCELED && head.group == group;
 	return writeset_peek_header(payload, item->length, &header) && header.piece_count > 0 &&
 		header.piece_group == group;
 }
@@ -129,12 +129,12 @@ closes(OpenRequest *request, const LogItem *item, const char *payload)
 bool
 open_requests_note_entry(uint64 index, const LogItem *item, const char *payload)
 {
-	PieceHead	head = {.kind = PIECE_DATA};
+	ChunkHead	head = {.kind = CHUNK_DATA};
 	bool		has_closed = false;
 
 	if (item->verdict == LOG_VERDICT_PIECE)
-		(void) piece_peek(payload, item->length, &head);
-	has_noted_answer |= head.kind == PIECE_ANSWER;
+		(void) chunk_peek(payload, item->length, &head);
+	has_noted_answer |= head.kind == CHUNK_ANSWER;
 	for (int i = 0; i < shared->used; i++)
 	{
 		OpenRequest *request = &shared->requests[i];
@@ -148,9 +148,9 @@ open_requests_note_entry(uint64 index, const LogItem *item, const char *payload)
 	}
 	while (shared->used > 0 && pg_atomic_read_u64(&shared->requests[shared->used - 1].group) == 0)
 		shared->used--;
-	if (head.kind == PIECE_REQUEST)
+	if (head.kind == CHUNK_REQUEST)
 		open_request(index, item, head.group);
-	return has_closed || head.kind == PIECE_REQUEST;
+	return has_closed || head.kind == CHUNK_REQUEST;
 }
 
 static void
@@ -176,10 +176,10 @@ open_requests_wake_writer(void)
 void
 open_requests_note_accepted(uint32 origin, const char *payload, Size length)
 {
-	PieceHead	head;
+	ChunkHead	head;
 
-	if (length != PIECE_HEAD_BYTES || !piece_peek(payload, length, &head) || head.is_tagged ||
-		head.kind != PIECE_ANSWER || head.number != CONFIRM_APPLIED)
+	if (length != CHUNK_HEAD_BYTES || !chunk_peek(payload, length, &head) || head.is_tagged ||
+		head.kind != CHUNK_ANSWER || head.number != CONFIRM_APPLIED)
 		return;
 	pg_atomic_write_u64(&shared->confirmations[origin % QUORUM_MAX_MEMBERS], head.group ^ origin);
 	wake_writers();

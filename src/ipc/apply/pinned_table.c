@@ -16,9 +16,9 @@
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
-#include "ipc/pinned_table.h"
+#include "ipc/apply/pinned_table.h"
 
-#define PATIENCE_MS 2000
+#define TIMEOUT_MS 2000
 #define POLL_INTERVAL_MS 1
 
 typedef struct Pin
@@ -61,7 +61,7 @@ pinned_table_ask(Oid relid)
 		wait_a_moment(POLL_INTERVAL_MS, WAIT_TURN);
 	}
 	asked = request;
-	deadline = deadline_in_ms(PATIENCE_MS);
+	deadline = deadline_in_ms(TIMEOUT_MS);
 	while (pg_atomic_read_u64(&pin->held) != request && !deadline_has_passed(deadline))
 	{
 		shmem_wake_apply();

@@ -6,7 +6,7 @@
 
 #include "storage/spin.h"
 
-#include "ipc/resync_state.h"
+#include "ipc/apply/resync_state.h"
 
 typedef struct ResyncState
 {

@@ -18,9 +18,9 @@
 
 #include "base/node/former_member.h"
 #include "base/util/file_bytes.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 
 #define ROWS_TO_KEEP_PATH QUORUM_DIRECTORY "/rows_to_keep"
 #define ROWS_TO_KEEP_TEMPORARY_PATH QUORUM_DIRECTORY "/rows_to_keep.tmp"

@@ -9,10 +9,10 @@
 
 #include "base/catalog/instance.h"
 #include "base/util/wait.h"
-#include "ipc/database_turn.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/apply/worker_slots.h"
 
-#define EXIT_PATIENCE_MS 1000
+#define EXIT_TIMEOUT_MS 1000
 #define EXIT_POLL_MS 10			/* the postmaster reports the exit only to the apply worker */
 
 typedef struct SlotCount
@@ -93,7 +93,7 @@ worker_register_evicting(BackgroundWorker *worker, BackgroundWorkerHandle **hand
 	while (!RegisterDynamicBackgroundWorker(worker, handle))
 	{
 		if (deadline == 0 && worker_slots_evict())
-			deadline = deadline_in_ms(EXIT_PATIENCE_MS);
+			deadline = deadline_in_ms(EXIT_TIMEOUT_MS);
 		if (deadline_has_passed(deadline))
 			return false;
 		pg_usleep(EXIT_POLL_MS * 1000L);

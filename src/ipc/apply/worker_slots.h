@@ -5,8 +5,8 @@
  * PostgreSQL gives a slot to the first process that asks.  We want this order:
  *
  *	 1. Apply.  If all databases are replicated, it needs one slot for the database at hand
- *		(database_turn.h).  The processes below leave that slot alone.
- *	 2. Streaming workers (replica/apply/ahead.h).  They get the other slots in log order, and their
+ *		(database_tasks.h).  The processes below leave that slot alone.
+ *	 2. Streaming workers (replica/apply/streaming/streaming_apply.h).  They get the other slots in log order, and their
  *		writers wait meanwhile.
  *	 3. Parallel queries and long maintenance, which start only in slots that neither needs.
  *	 4. Idle database workers and idle streaming workers, which exit when anybody lacks a slot.
@@ -25,7 +25,7 @@
 
 #define STREAMING_WORKER_NAME "quorum ahead"
 
-/* _PG_init() sets these to functions of replica/apply/ahead.h. */
+/* _PG_init() sets these to functions of replica/apply/streaming/streaming_apply.h. */
 extern int	(*worker_slots_count_streams) (void);
 extern bool (*worker_slots_evict_stream) (void);
 

@@ -17,13 +17,13 @@
 
 #include "base/node/config.h"
 #include "base/util/compat.h"
-#include "ipc/bulk_flow.h"
-#include "log/entries/piece.h"
+#include "ipc/flow/bulk_flow.h"
+#include "log/entries/chunk.h"
 
-#define PLACES PIECES_SIDE_BY_SIDE
+#define PLACES CHUNKS_IN_FLIGHT
 #define SMALLEST_BYTES (16 * 1024)
 #define FIRST_BYTES (64 * 1024)
-#define LARGEST_BYTES (LOG_ENTRY_MAX_BYTES - PIECE_HEAD_BYTES)
+#define LARGEST_BYTES (LOG_ENTRY_MAX_BYTES - CHUNK_HEAD_BYTES)
 #define QUICK_US ((int64) quorum_election_timeout_ms * 1000 / 8)
 #define SLOW_US ((int64) quorum_election_timeout_ms * 1000 / 4)
 
@@ -32,7 +32,7 @@ typedef struct BulkFlow
 	slock_t		mutex;
 	int			taken;
 	int			waiting;		/* backends that hold no place and want one */
-	Size		piece_bytes;
+	Size		chunk_bytes;
 	int64		quickest_us;	/* recent minimum; rises a little with each slower chunk */
 	pg_atomic_uint64 log_place;
 	pg_atomic_flag has_early_sender;
@@ -54,7 +54,7 @@ static void
 initialize_shared(void)
 {
 	SpinLockInit(&flow->mutex);
-	flow->piece_bytes = FIRST_BYTES;
+	flow->chunk_bytes = FIRST_BYTES;
 	pg_atomic_init_u64(&flow->log_place, 0);
 	pg_atomic_init_flag(&flow->has_early_sender);
 }
@@ -109,13 +109,13 @@ wake_all(void)
 Size
 bulk_flow_take(int held)
 {
-	Size		piece_bytes = 0;
+	Size		chunk_bytes = 0;
 
 	SpinLockAcquire(&flow->mutex);
 	if (flow->taken < PLACES && (held == 0 || flow->waiting == 0))
 	{
 		flow->taken++;
-		piece_bytes = flow->piece_bytes;
+		chunk_bytes = flow->chunk_bytes;
 		flow->waiting -= is_waiting ? 1 : 0;
 		is_waiting = false;
 	}
@@ -126,7 +126,7 @@ bulk_flow_take(int held)
 		is_waiting |= held == 0;
 	}
 	SpinLockRelease(&flow->mutex);
-	return piece_bytes;
+	return chunk_bytes;
 }
 
 void
@@ -173,16 +173,16 @@ bulk_flow_end_early(void)
 
 /* The caller holds the mutex. */
 static void
-adapt_piece_size(int64 took_us)
+adapt_chunk_size(int64 took_us)
 {
 	if (flow->quickest_us == 0 || took_us < flow->quickest_us)
 		flow->quickest_us = took_us;
 	else
 		flow->quickest_us += 1 + flow->quickest_us / 64;
 	if (took_us < flow->quickest_us + QUICK_US)
-		flow->piece_bytes = Min(flow->piece_bytes * 2, LARGEST_BYTES);
+		flow->chunk_bytes = Min(flow->chunk_bytes * 2, LARGEST_BYTES);
 	else if (took_us > flow->quickest_us + SLOW_US)
-		flow->piece_bytes = Max(flow->piece_bytes / 2, SMALLEST_BYTES);
+		flow->chunk_bytes = Max(flow->chunk_bytes / 2, SMALLEST_BYTES);
 }
 
 void
@@ -192,7 +192,7 @@ bulk_flow_give_back(int64 took_us)
 	Assert(flow->taken > 0);
 	flow->taken--;
 	if (took_us > 0)
-		adapt_piece_size(took_us);
+		adapt_chunk_size(took_us);
 	SpinLockRelease(&flow->mutex);
 	wake_all();
 }

@@ -3,7 +3,7 @@
  *	  Limits the number and size of the chunks that this node has in flight, so that streamed
  *	  transactions leave room for other commits.
  *
- * All streamed transactions of a node share a few "places".  A chunk (log/entries/piece.h) occupies
+ * All streamed transactions of a node share a few "places".  A chunk (log/entries/chunk.h) occupies
  * one from its proposal until it is chosen.  A backend without a place has priority over those that
  * hold one.  The time that a chunk takes determines the size of the next ones.
  *
@@ -26,7 +26,7 @@ extern const SharedArea bulk_flow_area;
 extern Size bulk_flow_take(int held);
 extern void bulk_flow_stop_waiting(void);	/* safe during abort, and when not waiting */
 
-/* How far the log has got, by the measure that ends groups of chunks (log/entries/piece_groups.h). */
+/* How far the log has got, by the measure that ends groups of chunks (log/entries/chunk_groups.h). */
 extern uint64 bulk_flow_log_place(void);
 extern void bulk_flow_note_log_place(uint64 place);
 

@@ -8,9 +8,9 @@
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
-#include "ipc/doomed.h"
-#include "ipc/flow_control.h"
-#include "ipc/turn.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/turn.h"
 
 #define POLL_MS 100				/* the rate may rise, or be lifted */
 #define ACTIVE_MS 2000			/* flow control is shown for this long after a commit has waited */
@@ -185,7 +185,7 @@ flow_control_wait(uint64 change_bytes)
 	 * is as safe as any other, and an error would turn a slow replica into an outage.
 	 */
 	deadline = deadline_in_ms(flow_control_longest_wait_ms());
-	while (wait_us > 0 && !proposal_own_doom(NULL) &&
+	while (wait_us > 0 && !abort_mark_get_own(NULL) &&
 		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))
 	{
 		/* A few clients whose commits take seconds to apply would outrun any fixed wait. */

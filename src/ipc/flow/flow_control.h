@@ -15,7 +15,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/shared_area.h"
-#include "ipc/flow_queue.h"
+#include "ipc/flow/flow_queue.h"
 
 typedef struct NodeBacklog
 {

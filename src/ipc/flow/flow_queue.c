@@ -2,7 +2,7 @@
  * flow_queue.c
  *	  See flow_queue.h.
  */
-#include "ipc/flow_queue.h"
+#include "ipc/flow/flow_queue.h"
 
 #define LARGE_SECONDS 0.1		/* a commit is large if it uses up the rate for longer */
 #define LARGE_COST 2000			/* and costs more than this, however low the rate is */

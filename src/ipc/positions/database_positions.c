@@ -9,8 +9,8 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 
-#include "ipc/database_positions.h"
-#include "ipc/turn.h"
+#include "ipc/positions/database_positions.h"
+#include "ipc/proposals/turn.h"
 
 #define HINT_SETS 509			/* databases that share one only have to scan more often */
 

@@ -14,7 +14,7 @@
 
 #include "base/util/shared_area.h"
 
-/* The most entries of a round (replica/apply/rounds.h): usually, and in a backlog of cheap ones. */
+/* The most entries of a round (replica/apply/databases/rounds.h): usually, and in a backlog of cheap ones. */
 #define ROUND_ENTRIES 1024
 #define LONG_ROUND_ENTRIES 16384
 

@@ -31,17 +31,17 @@
 #include "base/catalog/instance.h"
 #include "base/util/compat.h"
 #include "base/util/table_pages.h"
-#include "ipc/database_positions.h"
-#include "ipc/position.h"
-#include "ipc/position_ring.h"
-#include "ipc/position_versions.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/positions/database_positions.h"
+#include "ipc/positions/position.h"
+#include "ipc/positions/position_ring.h"
+#include "ipc/positions/position_versions.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/entry_database.h"
 #include "log/markers/marked_commits.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 
 #define APPLIED_INDEX_ATTRIBUTE 2
 #define ATTRIBUTE_COUNT 2
@@ -331,7 +331,7 @@ position_at_commit(void)
 	marked_commits_at_commit();
 	if (has_new_tid || own_index != 0)
 		tell_catalog_changes();
-	number_shares_at_commit();
+	interleaving_at_commit();
 	if (has_new_tid)
 		position_set_tid(&new_tid, new_index);
 	has_new_tid = false;
@@ -351,7 +351,7 @@ position_at_abort(void)
 	own_index = 0;
 	position_ring_at_abort();
 	marked_commits_at_abort();
-	number_shares_at_abort();
+	interleaving_at_abort();
 }
 
 uint64

@@ -12,7 +12,7 @@
 
 #include "utils/snapshot.h"
 
-#include "ipc/position_ring.h"
+#include "ipc/positions/position_ring.h"
 
 /* What the newest rows say.  In a tagged database they speak only of that database's entries. */
 typedef struct Position

@@ -31,8 +31,8 @@
 #include "base/util/compat.h"
 #include "base/util/relcache_callbacks.h"
 #include "base/util/table_pages.h"
-#include "ipc/position_ring.h"
-#include "ipc/position_versions.h"
+#include "ipc/positions/position_ring.h"
+#include "ipc/positions/position_versions.h"
 
 #define PLACE_ATTRIBUTE 1
 #define INDEX_ATTRIBUTE 2

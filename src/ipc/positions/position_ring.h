@@ -24,7 +24,7 @@
 #include "utils/relcache.h"
 #include "utils/snapshot.h"
 
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 
 typedef struct PositionRing
 {

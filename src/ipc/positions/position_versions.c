@@ -20,8 +20,8 @@
 
 #include "base/util/compat.h"
 #include "base/util/table_pages.h"
-#include "ipc/position_versions.h"
-#include "ipc/turn.h"
+#include "ipc/positions/position_versions.h"
+#include "ipc/proposals/turn.h"
 
 #define PLACE_ATTRIBUTE 1		/* of the ring */
 #define INDEX_ATTRIBUTE 2		/* of both tables */

@@ -1,6 +1,6 @@
 /*
- * given_up.c
- *	  Tracks write sets that were abandoned after they were proposed; see given_up.h.
+ * abandoned_commits.c
+ *	  Tracks write sets that were abandoned after they were proposed; see abandoned_commits.h.
  *
  * Of those that may still take effect, only the newest is remembered.  None is left once all
  * proposals up to its sequence number are delivered, and everything delivered by then is applied
@@ -13,12 +13,12 @@
 
 #include "access/xact.h"
 
-#include "ipc/given_up.h"
-#include "ipc/proposal_queue_internal.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/abandoned_commits.h"
+#include "ipc/proposals/proposal_queue_internal.h"
+#include "ipc/proposals/turn.h"
 
 void
-given_up_note_whole_table(int slot)
+abandoned_commit_note_whole_table(int slot)
 {
 	SpinLockAcquire(&proposal_queue->mutex);
 	proposal_queue->slots[slot].has_whole_table = true;
@@ -38,25 +38,25 @@ highest_own_xid(void)
 
 /* The caller is the slot's backend, and holds the mutex. */
 void
-given_up_note(const ProposalSlot *item)
+abandoned_commit_note(const ProposalSlot *item)
 {
 	if (item->kind == PROPOSAL_WRITE_SET)
 		proposal_queue->given_up_xid = Max(proposal_queue->given_up_xid, highest_own_xid());
 	for (int i = 0; i < GIVEN_UP_KINDS; i++)
 	{
-		GivenUp    *given_up = &proposal_queue->given_up[i];
+		GivenUp    *abandoned = &proposal_queue->given_up[i];
 
 		if (item->kind != PROPOSAL_WRITE_SET || (i == GIVEN_UP_WHOLE_TABLE && !item->has_whole_table))
 			continue;
 		if (item->state == PROPOSAL_PROPOSED)
-			given_up->sequence = Max(given_up->sequence, item->sequence);
+			abandoned->sequence = Max(abandoned->sequence, item->sequence);
 		else
-			given_up->index = Max(given_up->index, item->log_index);
+			abandoned->index = Max(abandoned->index, item->log_index);
 	}
 }
 
 uint64
-given_up_last_xid(void)
+abandoned_commit_last_xid(void)
 {
 	uint64		xid;
 
@@ -67,15 +67,15 @@ given_up_last_xid(void)
 }
 
 bool
-given_up_is_under_way(bool only_whole_tables)
+abandoned_commit_is_pending(bool only_whole_tables)
 {
-	const GivenUp *given_up = &proposal_queue->given_up[only_whole_tables ? GIVEN_UP_WHOLE_TABLE : GIVEN_UP_ANY];
-	bool		is_under_way;
+	const GivenUp *abandoned = &proposal_queue->given_up[only_whole_tables ? GIVEN_UP_WHOLE_TABLE : GIVEN_UP_ANY];
+	bool		is_pending;
 
 	SpinLockAcquire(&proposal_queue->mutex);
-	is_under_way = given_up->sequence != 0 || given_up->index > proposal_queue->applied_index;
+	is_pending = abandoned->sequence != 0 || abandoned->index > proposal_queue->applied_index;
 	SpinLockRelease(&proposal_queue->mutex);
-	return is_under_way;
+	return is_pending;
 }
 
 /*
@@ -83,7 +83,7 @@ given_up_is_under_way(bool only_whole_tables)
  * until the next call.
  */
 void
-given_up_settle(uint64 oldest_sequence)
+abandoned_commits_settle(uint64 oldest_sequence)
 {
 	uint64		chosen_index;
 
@@ -93,14 +93,14 @@ given_up_settle(uint64 oldest_sequence)
 	SpinLockAcquire(&proposal_queue->mutex);
 	for (int i = 0; i < GIVEN_UP_KINDS; i++)
 	{
-		GivenUp    *given_up = &proposal_queue->given_up[i];
+		GivenUp    *abandoned = &proposal_queue->given_up[i];
 
-		if (given_up->sequence == 0 || (oldest_sequence != 0 && oldest_sequence <= given_up->sequence))
+		if (abandoned->sequence == 0 || (oldest_sequence != 0 && oldest_sequence <= abandoned->sequence))
 			continue;
 
 		/* Its entry is delivered, so it is at or before chosen_index.  Wait for that instead. */
-		given_up->sequence = 0;
-		given_up->index = Max(given_up->index, chosen_index);
+		abandoned->sequence = 0;
+		abandoned->index = Max(abandoned->index, chosen_index);
 	}
 	SpinLockRelease(&proposal_queue->mutex);
 }

@@ -1,5 +1,5 @@
 /*
- * given_up.h
+ * abandoned_commits.h
  *	  Tracks write sets that their backends abandoned after proposing them, for as long as they may
  *	  still take effect on this node.
  *
@@ -13,27 +13,27 @@
  *
  * Locks: the proposal queue's spinlock.
  */
-#ifndef QUORUM_GIVEN_UP_H
-#define QUORUM_GIVEN_UP_H
+#ifndef QUORUM_ABANDONED_COMMITS_H
+#define QUORUM_ABANDONED_COMMITS_H
 
 #include "postgres.h"
 
 /* Client backend: records that its submitted write set has a whole table among its keys. */
-extern void given_up_note_whole_table(int slot);
+extern void abandoned_commit_note_whole_table(int slot);
 
 /* Is an abandoned write set pending?  Optionally counts only those with a whole table. */
-extern bool given_up_is_under_way(bool only_whole_tables);
+extern bool abandoned_commit_is_pending(bool only_whole_tables);
 
 /*
  * Consensus worker: reports that all its proposals before oldest_sequence are delivered, or all of
  * them if that is 0.
  */
-extern void given_up_settle(uint64 oldest_sequence);
+extern void abandoned_commits_settle(uint64 oldest_sequence);
 
 /*
- * The highest full transaction ID that was given up since the server's start, or 0.  Such a transaction
- * is aborted in the commit log, whatever becomes of its entry.
+ * The highest full transaction ID that was abandoned since the server's start, or 0.  Such a
+ * transaction is aborted in the commit log, whatever becomes of its entry.
  */
-extern uint64 given_up_last_xid(void);
+extern uint64 abandoned_commit_last_xid(void);
 
-#endif							/* QUORUM_GIVEN_UP_H */
+#endif							/* QUORUM_ABANDONED_COMMITS_H */

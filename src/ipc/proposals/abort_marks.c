@@ -1,6 +1,6 @@
 /*
- * doomed.c
- *	  Local transactions that are marked for abort because they block apply; see doomed.h.
+ * abort_marks.c
+ *	  Local transactions that are marked for abort because they block apply; see abort_marks.h.
  *
  * Process: lock watcher, client backends.
  *
@@ -13,13 +13,13 @@
 #include "storage/proc.h"
 #include "utils/timestamp.h"
 
-#include "ipc/doomed.h"
-#include "ipc/proposal_queue_internal.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/proposal_queue_internal.h"
 
 #define SIGNAL_AGAIN_US 10000
 #define CAUGHT_AFTER_US 1000000 /* if it still blocks apply by then, it caught the error */
 
-DoomedTransaction *doomed_transactions = NULL;
+AbortMark  *abort_marks = NULL;
 
 /* ---- lock watcher ---- */
 
@@ -42,35 +42,35 @@ slot_of_backend(int pid)
  * caller holds the mutex.
  */
 static bool
-doom_unproposed(DoomedTransaction *known, DoomedTransaction *doomed)
+mark_unproposed(AbortMark *known, AbortMark *mark)
 {
-	int64		now = doomed->doomed_at;
+	int64		now = mark->marked_at;
 
-	if (known->transaction != doomed->transaction)
+	if (known->transaction != mark->transaction)
 	{
-		*known = *doomed;
+		*known = *mark;
 		known->signal_at = now;
 	}
 	if (now < known->signal_at)
 		return false;
 	known->signal_at = now + SIGNAL_AGAIN_US;
-	*doomed = *known;
+	*mark = *known;
 	return true;
 }
 
 /* Returns the latch to set, or NULL.  The caller holds the mutex. */
 static Latch *
-doom_proposal(int slot, DoomedTransaction *known, const DoomedTransaction *doomed)
+mark_proposed(int slot, AbortMark *known, const AbortMark *mark)
 {
 	ProposalSlot *item = &proposal_queue->slots[slot];
 
-	if (item->transaction != doomed->transaction)
+	if (item->transaction != mark->transaction)
 		return NULL;			/* it has ended, and the backend's next one blocks nothing */
 	if (item->state == PROPOSAL_QUEUED)
 	{
 		proposal_reject_queued(slot);
-		*known = *doomed;		/* the details for its error message */
-		known->signal_at = doomed->doomed_at + CAUGHT_AFTER_US;
+		*known = *mark;			/* the details for its error message */
+		known->signal_at = mark->marked_at + CAUGHT_AFTER_US;
 		return item->latch;
 	}
 	if (item->state != PROPOSAL_CHOSEN)
@@ -80,9 +80,9 @@ doom_proposal(int slot, DoomedTransaction *known, const DoomedTransaction *doome
 }
 
 bool
-proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed)
+abort_mark_set(int pid, BackendId backend_id, AbortMark *mark)
 {
-	DoomedTransaction *known = &doomed_transactions[backend_id];
+	AbortMark  *known = &abort_marks[backend_id];
 	Latch	   *latch = NULL;
 	bool		must_signal = false;
 	int			slot;
@@ -90,9 +90,9 @@ proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed)
 	SpinLockAcquire(&proposal_queue->mutex);
 	slot = slot_of_backend(pid);
 	if (slot == NO_SLOT)
-		must_signal = doom_unproposed(known, doomed);
+		must_signal = mark_unproposed(known, mark);
 	else
-		latch = doom_proposal(slot, known, doomed);
+		latch = mark_proposed(slot, known, mark);
 	SpinLockRelease(&proposal_queue->mutex);
 	if (latch != NULL)
 		SetLatch(latch);
@@ -130,29 +130,29 @@ proposal_is_granted(int pid)
 
 /* Checks without the mutex, since the transaction is hardly ever marked. */
 static bool
-is_doomed(LocalTransactionId transaction)
+is_marked_for_abort(LocalTransactionId transaction)
 {
 	return MyBackendId != InvalidBackendId && LocalTransactionIdIsValid(transaction) &&
-		*(volatile LocalTransactionId *) &doomed_transactions[MyBackendId].transaction == transaction;
+		*(volatile LocalTransactionId *) &abort_marks[MyBackendId].transaction == transaction;
 }
 
 static void
-copy_own(DoomedTransaction *doomed, bool forget)
+copy_own(AbortMark *mark, bool forget)
 {
 	SpinLockAcquire(&proposal_queue->mutex);
-	*doomed = doomed_transactions[MyBackendId];
+	*mark = abort_marks[MyBackendId];
 	if (forget)
-		doomed_transactions[MyBackendId].transaction = InvalidLocalTransactionId;
+		abort_marks[MyBackendId].transaction = InvalidLocalTransactionId;
 	SpinLockRelease(&proposal_queue->mutex);
 }
 
 bool
-proposal_own_doom(DoomedTransaction *doomed)
+abort_mark_get_own(AbortMark *mark)
 {
-	if (MyProc == NULL || !is_doomed(LOCAL_XID(MyProc)))
+	if (MyProc == NULL || !is_marked_for_abort(LOCAL_XID(MyProc)))
 		return false;
-	if (doomed != NULL)
-		copy_own(doomed, false);
+	if (mark != NULL)
+		copy_own(mark, false);
 	return true;
 }
 
@@ -162,11 +162,11 @@ proposal_own_doom(DoomedTransaction *doomed)
  * the proc array, and sends no signal.
  */
 pg_attribute_hot bool
-proposal_take_doom_of_ended(DoomedTransaction *doomed)
+abort_mark_take_at_end(AbortMark *mark)
 {
 	pg_memory_barrier();
-	if (MyProc == NULL || !is_doomed(MyProc->fpLocalTransactionId))
+	if (MyProc == NULL || !is_marked_for_abort(MyProc->fpLocalTransactionId))
 		return false;
-	copy_own(doomed, true);
+	copy_own(mark, true);
 	return true;
 }

@@ -1,6 +1,6 @@
 /*
- * doomed.h
- *	  Local transactions that are marked for abort ("doomed") because they block the apply of a
+ * abort_marks.h
+ *	  Local transactions that are marked for abort because they block the apply of a
  *	  chosen entry, and the reason for each.
  *
  * A transaction is marked under the proposal queue's mutex.  So either it has already proposed its
@@ -9,8 +9,8 @@
  *
  * Process: lock watcher, client backends.
  */
-#ifndef QUORUM_DOOMED_H
-#define QUORUM_DOOMED_H
+#ifndef QUORUM_ABORT_MARKS_H
+#define QUORUM_ABORT_MARKS_H
 
 #include "postgres.h"
 
@@ -18,9 +18,9 @@
 
 #include "base/util/compat.h"
 
-#define DOOMED_KEY_LENGTH 256
+#define ABORT_MARK_KEY_LENGTH 256
 
-typedef struct DoomedTransaction
+typedef struct AbortMark
 {
 	LocalTransactionId transaction;
 	uint64		log_index;		/* of the entry being applied; 0 if unknown */
@@ -30,11 +30,11 @@ typedef struct DoomedTransaction
 	char		table_name[NAMEDATALEN];
 
 	/* "(id)=(7)" of the row whose lock is needed; empty if none or unknown. */
-	char		key[DOOMED_KEY_LENGTH];
+	char		key[ABORT_MARK_KEY_LENGTH];
 
-	int64		doomed_at;		/* monotonic_us() */
+	int64		marked_at;		/* monotonic_us() */
 	int64		signal_at;		/* earliest time for the next signal */
-} DoomedTransaction;
+} AbortMark;
 
 /* ---- lock watcher ---- */
 
@@ -42,27 +42,27 @@ typedef struct DoomedTransaction
  * Marks a backend's current transaction for abort.  Call it repeatedly while the transaction blocks
  * apply, since a backend may miss a signal or catch the error.
  *
- * Returns true if the caller should signal the backend.  *doomed is then set to the stored record,
- * whose doomed_at is from the first call.
+ * Returns true if the caller should signal the backend.  *mark is then set to the stored record,
+ * whose marked_at is from the first call.
  *
  * A transaction that has submitted its entry is not signaled.  If the entry is still QUEUED, it is
  * rejected at once and the backend's latch is set.  If it is CHOSEN, the transaction holds a lock
  * that is not among its certified keys, and must yield (must_yield).
  */
-extern bool proposal_doom(int pid, BackendId backend_id, DoomedTransaction *doomed);
+extern bool abort_mark_set(int pid, BackendId backend_id, AbortMark *mark);
 
 /* Is the backend waiting for an entry that may have left this node? */
 extern bool proposal_has_left(int pid);
 
-/* Has it been given its turn to commit? */
+/* Has it been allowed to commit? */
 extern bool proposal_is_granted(int pid);
 
 /* ---- client backends ---- */
 
-/* Is the current transaction marked for abort?  If so, fills *doomed, unless that is NULL. */
-extern bool proposal_own_doom(DoomedTransaction *doomed);
+/* Is the current transaction marked for abort?  If so, fills *mark, unless that is NULL. */
+extern bool abort_mark_get_own(AbortMark *mark);
 
 /* The same for a transaction that is ending and has left the proc array.  Clears the mark. */
-extern bool proposal_take_doom_of_ended(DoomedTransaction *doomed);
+extern bool abort_mark_take_at_end(AbortMark *mark);
 
-#endif							/* QUORUM_DOOMED_H */
+#endif							/* QUORUM_ABORT_MARKS_H */

@@ -1,6 +1,6 @@
 /*
- * office.c
- *	  The shared memory of office.h.
+ * leader_term.c
+ *	  The shared memory of leader_term.h.
  */
 #include "postgres.h"
 
@@ -12,63 +12,63 @@
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/office.h"
+#include "ipc/proposals/leader_term.h"
 
-Office	   *OfficeShmem = NULL;
+LeaderTerm *LeaderTermShmem = NULL;
 
 static Size
 shared_size(void)
 {
-	return add_size(offsetof(Office, sessions), mul_size(MaxBackends + 1, sizeof(OfficeSession)));
+	return add_size(offsetof(LeaderTerm, sessions), mul_size(MaxBackends + 1, sizeof(TermSession)));
 }
 
 static void
 initialize_shared(void)
 {
-	pg_atomic_write_u32(&OfficeShmem->writes, OFFICE_WRITES_UNKNOWN);
-	ConditionVariableInit(&OfficeShmem->changed);
+	pg_atomic_write_u32(&LeaderTermShmem->writes, LEADER_TERM_WRITES_UNKNOWN);
+	ConditionVariableInit(&LeaderTermShmem->changed);
 }
 
-const SharedArea office_area = {
+const SharedArea leader_term_area = {
 	.name = "pg_quorum office",
-	.pointer = &OfficeShmem,
+	.pointer = &LeaderTermShmem,
 	.get_size = shared_size,
 	.initialize = initialize_shared
 };
 
 void
-office_unmark_sessions(void)
+leader_term_unmark_sessions(void)
 {
 	for (int i = 0; i <= MaxBackends; i++)
-		pg_atomic_write_u32(&OfficeShmem->sessions[i].outdated_pid, 0);
+		pg_atomic_write_u32(&LeaderTermShmem->sessions[i].outdated_pid, 0);
 }
 
 void
-office_forget(void)
+leader_term_forget(void)
 {
-	office_unmark_sessions();
-	pg_atomic_write_u32(&OfficeShmem->writes, OFFICE_WRITES_UNKNOWN);
-	pg_atomic_write_u64(&OfficeShmem->held_index, OFFICE_NONE);
-	pg_atomic_write_u64(&OfficeShmem->opened_index, OFFICE_NONE);
-	pg_atomic_write_u64(&OfficeShmem->ordered_since, 0);
-	ConditionVariableBroadcast(&OfficeShmem->changed);
+	leader_term_unmark_sessions();
+	pg_atomic_write_u32(&LeaderTermShmem->writes, LEADER_TERM_WRITES_UNKNOWN);
+	pg_atomic_write_u64(&LeaderTermShmem->held_index, NO_LEADER_TERM);
+	pg_atomic_write_u64(&LeaderTermShmem->opened_index, NO_LEADER_TERM);
+	pg_atomic_write_u64(&LeaderTermShmem->ordered_since, 0);
+	ConditionVariableBroadcast(&LeaderTermShmem->changed);
 }
 
 bool
-office_is_elsewhere(void)
+leader_term_is_elsewhere(void)
 {
-	return pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER &&
-		pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE;
+	return pg_atomic_read_u32(&LeaderTermShmem->writes) == WRITES_LEADER &&
+		pg_atomic_read_u64(&LeaderTermShmem->held_index) == NO_LEADER_TERM;
 }
 
 uint64
-office_now_ms(void)
+leader_term_now_ms(void)
 {
 	return (uint64) monotonic_us() / 1000;
 }
 
 void
-office_end_session(OfficeSession *session, int pid)
+leader_term_end_session(TermSession *session, int pid)
 {
 	pg_atomic_write_u32(&session->may_write, 0);
 	pg_atomic_write_u32(&session->pid, 0);
@@ -76,29 +76,29 @@ office_end_session(OfficeSession *session, int pid)
 }
 
 void
-office_end_other_writers(void)
+leader_term_end_other_writers(void)
 {
 	for (int i = 0; i <= MaxBackends; i++)
 	{
-		OfficeSession *session = &OfficeShmem->sessions[i];
+		TermSession *session = &LeaderTermShmem->sessions[i];
 		int			pid = (int) pg_atomic_read_u32(&session->pid);
 
 		if (pid != 0 && pid != MyProcPid && pg_atomic_read_u32(&session->may_write) != 0)
-			office_end_session(session, pid);
+			leader_term_end_session(session, pid);
 	}
 }
 
 void
-office_admit_sessions(void)
+leader_term_admit_sessions(void)
 {
 	for (int i = 0; i <= MaxBackends; i++)
-		if (pg_atomic_read_u32(&OfficeShmem->sessions[i].pid) != 0)
-			pg_atomic_write_u32(&OfficeShmem->sessions[i].may_write, 1);
+		if (pg_atomic_read_u32(&LeaderTermShmem->sessions[i].pid) != 0)
+			pg_atomic_write_u32(&LeaderTermShmem->sessions[i].may_write, 1);
 }
 
 void
-office_void(uint64 office)
+leader_term_invalidate(uint64 term)
 {
-	if (office != OFFICE_NONE && pg_atomic_compare_exchange_u64(&OfficeShmem->held_index, &office, OFFICE_NONE))
+	if (term != NO_LEADER_TERM && pg_atomic_compare_exchange_u64(&LeaderTermShmem->held_index, &term, NO_LEADER_TERM))
 		shmem_wake_consensus();
 }

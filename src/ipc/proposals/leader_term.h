@@ -1,36 +1,35 @@
 /*
- * office.h
+ * leader_term.h
  *	  Decides which node may write in single-primary mode (quorum.set_writes('leader')).  The
  *	  decision rests on the log, not on a clock.
  *
- * A leader that has applied all entries that it adopted begins a term ("office") with an entry
- * ("opening") that changes nothing and lists OFFICE_KEY as written.  The term lasts until the next
- * opening.  Every write set lists that key as read, based on the index that its node had applied at
- * the start of the pre-commit wait, and its transaction must have begun in the term current at that
- * time.  So certification rejects whatever an earlier leader's sessions still send.  Of two
- * committed transactions, either one saw the other, or both ran on one server, whose locks isolated
- * them:
- *	 - The transactions of a term lie in the log between its opening and the next.
- *	 - A transaction of the next term began after its node had applied that opening, so it has seen
+ * A leader that has applied all entries that it adopted begins a term with an entry that changes
+ * nothing and lists LEADER_TERM_KEY as written.  The term lasts until the next such entry.  Every
+ * write set lists that key as read, based on the index that its node had applied at the start of the
+ * pre-commit wait, and its transaction must have begun in the term current at that time.  So
+ * certification rejects whatever an earlier leader's sessions still send.  Of two committed
+ * transactions, either one saw the other, or both ran on one server, whose locks isolated them:
+ *	 - The transactions of a term lie in the log between its first entry and the next term's.
+ *	 - A transaction of the next term began after its node had applied that term's first entry, so it has seen
  *	   all transactions of earlier terms.
  *
  * A transaction that is abandoned after it was proposed loses its locks while its entry is still in
- * flight.  So it ends the term (office_void) before it releases them, and the leader begins
+ * flight.  So it ends the term (leader_term_invalidate) before it releases them, and the leader begins
  * another.  Transactions that began in between cannot commit.  Later ones have seen the abandoned
  * entry, or else certification rejects that entry.
  *
- * Write sets list the key in multi-primary mode too, so that the first opening after
+ * Write sets list the key in multi-primary mode too, so that the first term after
  * quorum.set_writes('leader') rejects those that other nodes have in flight.
  *
- * Process: the consensus worker begins and ends terms (consensus/office.c), and client backends
+ * Process: the consensus worker begins and ends terms (consensus/leader_term.c), and client backends
  * check them (transaction/sessions/writer.c).
  *
- * Locks: only that of the condition variable.  The consensus worker writes the fields of Office,
+ * Locks: only that of the condition variable.  The consensus worker writes the fields of LeaderTerm,
  * except that a backend that abandons a transaction resets held_index and may increment
  * abandoned_ssi_count.
  */
-#ifndef QUORUM_OFFICE_H
-#define QUORUM_OFFICE_H
+#ifndef QUORUM_LEADER_TERM_H
+#define QUORUM_LEADER_TERM_H
 
 #include "postgres.h"
 
@@ -41,80 +40,80 @@
 #include "base/util/shared_area.h"
 #include "log/entries/certifier.h"
 
-#define OFFICE_KEY CERTIFIER_OFFICE_KEY	/* a certified key that belongs to no table */
-#define OFFICE_NONE UINT64CONST(0)
+#define LEADER_TERM_KEY CERTIFIER_OFFICE_KEY	/* a certified key that belongs to no table */
+#define NO_LEADER_TERM UINT64CONST(0)
 
 /* No consensus worker has read the log since the server started. */
-#define OFFICE_WRITES_UNKNOWN PG_UINT32_MAX
+#define LEADER_TERM_WRITES_UNKNOWN PG_UINT32_MAX
 
 /*
  * A client session in the cluster's database, indexed by backend number.  The backend sets the
- * first three fields and the consensus worker the last; office_end_session() clears the first two.
+ * first three fields and the consensus worker the last; leader_term_end_session() clears the first two.
  */
-typedef struct OfficeSession
+typedef struct TermSession
 {
 	pg_atomic_uint32 pid;		/* 0 if the slot is free */
 	pg_atomic_uint32 may_write;	/* 1: it was allowed to write, and is terminated when that ends */
-	pg_atomic_uint32 in_gate;	/* 1: in the pre-commit wait; not terminated until it has its outcome */
+	pg_atomic_uint32 in_precommit;	/* 1: in the pre-commit wait; not terminated until it has its outcome */
 
 	/* Terminate this PID after its pre-commit wait, whichever node is then the primary. */
 	pg_atomic_uint32 outdated_pid;
-} OfficeSession;
+} TermSession;
 
-typedef struct Office
+typedef struct LeaderTerm
 {
-	pg_atomic_uint32 writes;	/* the current WritesMode, or OFFICE_WRITES_UNKNOWN */
-	pg_atomic_uint64 opened_index;	/* the last opening delivered here */
-	pg_atomic_uint64 held_index;	/* the opening of this node's term, or OFFICE_NONE */
+	pg_atomic_uint32 writes;	/* the current WritesMode, or LEADER_TERM_WRITES_UNKNOWN */
+	pg_atomic_uint64 opened_index;	/* the first entry of the latest term delivered here */
+	pg_atomic_uint64 held_index;	/* the first entry of this node's term, or NO_LEADER_TERM */
 	pg_atomic_uint64 valid_until_ms;	/* monotonic time until which no other node can be primary */
 	pg_atomic_uint32 is_settled;	/* 1: there is a quorum, and the leader is ready or reachable */
 	pg_atomic_uint32 awaits_first_quorum;	/* 1: the node has just started */
 	ConditionVariable changed;	/* broadcast when the fields above change */
 
-	/* For transaction/capture/serializable.c.  The consensus worker writes the first three. */
+	/* For transaction/capture/keys/serializable.c.  The consensus worker writes the first three. */
 	pg_atomic_uint64 ordered_since; /* log order is in force from this request on, or 0 */
 	pg_atomic_uint64 ssi_since; /* SSI alone is allowed from this entry on, or 0 */
 	pg_atomic_uint64 order_requested_ms;	/* when the last request was delivered */
 	pg_atomic_uint64 abandoned_ssi_count;	/* abandoned commits that relied on SSI alone */
 
-	OfficeSession sessions[FLEXIBLE_ARRAY_MEMBER];
-} Office;
+	TermSession sessions[FLEXIBLE_ARRAY_MEMBER];
+} LeaderTerm;
 
-extern Office *OfficeShmem;
+extern LeaderTerm *LeaderTermShmem;
 
-extern const SharedArea office_area;
+extern const SharedArea leader_term_area;
 
 /*
  * Consensus worker: cancels pending terminations, so that the session that makes this node leave or
  * continue alone survives.
  */
-extern void office_unmark_sessions(void);
+extern void leader_term_unmark_sessions(void);
 
 /* Consensus worker: resets the state when the instance belongs to no cluster. */
-extern void office_forget(void);
+extern void leader_term_forget(void);
 
 /* Is the cluster in single-primary mode, and this node not the primary? */
-extern bool office_is_elsewhere(void);
+extern bool leader_term_is_elsewhere(void);
 
 /* The clock of valid_until_ms. */
-extern uint64 office_now_ms(void);
+extern uint64 leader_term_now_ms(void);
 
 /* Terminates a session with 57P01.  Called by the consensus worker or the session itself. */
-extern void office_end_session(OfficeSession *session, int pid);
+extern void leader_term_end_session(TermSession *session, int pid);
 
 /* Terminates the other sessions that may write, when the primary leaves its cluster by force. */
-extern void office_end_other_writers(void);
+extern void leader_term_end_other_writers(void);
 
 /*
- * Marks all sessions as writers, when the server founds a cluster.  Those that were passed over would
+ * Marks all sessions as writers, when the server founds a cluster.  Those that reported a standby would
  * otherwise count as a follower's, and be terminated for their advisory locks.
  */
-extern void office_admit_sessions(void);
+extern void leader_term_admit_sessions(void);
 
 /*
  * Ends the given term.  Call when abandoning a transaction of that term whose entry may have left
  * this node, before its locks are released.
  */
-extern void office_void(uint64 office);
+extern void leader_term_invalidate(uint64 term);
 
-#endif							/* QUORUM_OFFICE_H */
+#endif							/* QUORUM_LEADER_TERM_H */

@@ -13,13 +13,13 @@
 
 #include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/polling.h"
+#include "ipc/proposals/polling.h"
 
 /* Limit for one call, even if the worker extends the period: the caller has timeouts to check. */
 #define LONGEST_POLL_US 2000
 
 /* A shorter preemption is most likely the commit's own work, and does not count as lost time. */
-#define SHORT_TURN_US 1000
+#define SHORT_PREEMPTION_US 1000
 
 /* The worker may extend or end the polling period in *until_us meanwhile. */
 static bool
@@ -36,7 +36,7 @@ poll_for(int64 longest_us, pg_atomic_uint64 *until_us, bool (*has_come) (void *a
 			return true;
 		sched_yield();
 		now_us = monotonic_us();
-		if (now_us - yielded_us > SHORT_TURN_US)
+		if (now_us - yielded_us > SHORT_PREEMPTION_US)
 			pg_atomic_fetch_add_u64(&QuorumShmem->poll_lost_us, now_us - yielded_us);
 	}
 	return false;

@@ -19,8 +19,8 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/proposal_queue_internal.h"
-#include "ipc/waiting_line.h"
+#include "ipc/proposals/proposal_queue_internal.h"
+#include "ipc/proposals/wait_queue.h"
 
 #define PAYLOAD_AREA_BYTES ((Size) 4 * 1024 * 1024) /* in main shared memory; grows by DSM segments … */
 #define PAYLOAD_AREA_LIMIT_BYTES ((Size) 512 * 1024 * 1024)	/* … up to this */
@@ -43,7 +43,7 @@ queue_size(void)
 static Size
 doomed_size(void)
 {
-	return MAXALIGN(mul_size(MaxBackends + 1, sizeof(DoomedTransaction)));
+	return MAXALIGN(mul_size(MaxBackends + 1, sizeof(AbortMark)));
 }
 
 static Size
@@ -86,8 +86,8 @@ initialize_shared(void)
 	char	   *place = (char *) proposal_queue;
 
 	waiting_index = (uint64 *) (place + queue_size());
-	doomed_transactions = (DoomedTransaction *) (place + queue_size() + MAXALIGN(quorum_queue_slots * sizeof(uint64)));
-	payload_area_place = (char *) doomed_transactions + doomed_size();
+	abort_marks = (AbortMark *) (place + queue_size() + MAXALIGN(quorum_queue_slots * sizeof(uint64)));
+	payload_area_place = (char *) abort_marks + doomed_size();
 	SpinLockInit(&proposal_queue->mutex);
 	proposal_queue->slot_count = quorum_queue_slots;
 	proposal_queue->next_sequence = 1;
@@ -200,7 +200,7 @@ free_payload(dsa_pointer payload)
 		attach_payload_area();
 		dsa_free(payload_area, payload);
 	}
-	waiting_line_admit();
+	wait_queue_admit();
 }
 
 /* ---- client backends ---- */
@@ -293,8 +293,8 @@ put_into_slot(int slot, ProposalKind kind, dsa_pointer payload, Size length, uin
 	bool		doomed;
 
 	SpinLockAcquire(&proposal_queue->mutex);
-	waiting_line_slot_is_used();
-	doomed = doomed_transactions[MyBackendId].transaction == LOCAL_XID(MyProc);
+	wait_queue_slot_is_used();
+	doomed = abort_marks[MyBackendId].transaction == LOCAL_XID(MyProc);
 	if (doomed)
 		(void) proposal_free_slot(slot);
 	else
@@ -317,13 +317,13 @@ proposal_submit(ProposalKind kind, const char *payload, Size length, uint64 *seq
 
 	PG_TRY();
 	{
-		slot = waiting_line_take_slot(length);
+		slot = wait_queue_take_slot(length);
 		if (slot != NO_SLOT)
 			copy = copy_payload(payload, length);
 	}
 	PG_CATCH();
 	{
-		waiting_line_leave();
+		wait_queue_leave();
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
@@ -394,7 +394,7 @@ proposal_doubt(int slot)
 		item->in_doubt = true;	/* its entry may be chosen at any moment */
 		if (waiting_index[slot] != 0)
 			turn_close_before(waiting_index[slot]);
-		given_up_note(item);
+		abandoned_commit_note(item);
 	}
 	SpinLockRelease(&proposal_queue->mutex);
 }
@@ -414,7 +414,7 @@ proposal_abandon(int slot)
 	if (item->state == PROPOSAL_QUEUED) /* the core had no room for it, and it came back since the caller looked */
 		list_remove_queued(slot);
 	else
-		given_up_note(item);
+		abandoned_commit_note(item);
 	if (item->state == PROPOSAL_PROPOSED && DsaPointerIsValid(item->payload))
 	{
 		item->state = PROPOSAL_ABANDONED;

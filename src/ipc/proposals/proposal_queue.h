@@ -4,7 +4,7 @@
  *
  * A proposal lives in a slot of a fixed array.  States in the order in which they occur, with what leaves each:
  *
- *	 FREE		the backend whose turn it is takes it (waiting_line.h) -> QUEUED
+ *	 FREE		the backend whose turn it is takes it (wait_queue.h) -> QUEUED
  *	 QUEUED		consensus worker takes it -> PROPOSED; worker sees no quorum for a while -> REFUSED (25006);
  *				backend cancels -> FREE (nothing left this instance: plain cancel)
  *	 PROPOSED	learned, verdict apply -> CHOSEN; verdict reject, or a duplicate that took no effect -> REJECTED (40001);
@@ -61,7 +61,7 @@ typedef enum ProposalKind
 	PROPOSAL_DETACHED,			/* payload is an encoded write set that apply workers perform, here too; the backend only waits */
 	PROPOSAL_AT_ONCE,			/* the same, but it is small, and one of many: of the coordination services */
 	PROPOSAL_MEMBER_CHANGE,		/* payload is a MemberChange; the consensus worker makes the configuration entry */
-	PROPOSAL_PIECE,				/* payload is a piece (log/entries/piece.h); it is done once it is chosen, and the backend may have several under way */
+	PROPOSAL_PIECE,				/* payload is a piece (log/entries/chunk.h); it is done once it is chosen, and the backend may have several under way */
 	PROPOSAL_NOTE				/* payload is an entry that nobody waits for */
 } ProposalKind;
 
@@ -84,7 +84,7 @@ extern int	proposal_held_count(void);
 
 /*
  * Queues a payload (copied to shared memory) and returns the slot number.  If too many others wait for the quorum it waits for its turn, interruptibly
- * (waiting_line.h).  -1: the transaction is doomed (doomed.h), or this node has lost its quorum meanwhile.
+ * (wait_queue.h).  -1: the transaction is doomed (abort_marks.h), or this node has lost its quorum meanwhile.
  * *sequence, with the incarnation in which it was proposed (proposal_poll), is the token of the proposal.
  */
 extern int	proposal_submit(ProposalKind kind, const char *payload, Size length, uint64 *sequence);

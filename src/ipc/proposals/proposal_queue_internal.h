@@ -12,9 +12,9 @@
 #include "utils/dsa.h"
 #include "utils/timestamp.h"
 
-#include "ipc/doomed.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 
 #define NO_SLOT (-1)
 typedef struct ProposalSlot
@@ -34,7 +34,7 @@ typedef struct ProposalSlot
 	int64		queued_at;		/* monotonic_us() */
 	bool		lost;
 	bool		must_yield;
-	bool		has_whole_table;	/* given_up.h */
+	bool		has_whole_table;	/* abandoned_commits.h */
 	TransactionId xid;			/* of a write set */
 	bool		in_doubt;		/* an error was raised: its locks may be gone at any moment */
 	int			next;			/* in the list of queued ones (oldest first) or of free ones */
@@ -91,7 +91,7 @@ typedef struct ProposalQueue
 	CommittedEntry committed[COMMITTED_ENTRIES];	/* at index % COMMITTED_ENTRIES */
 	int			detached_waiting;	/* CHOSEN ones that are no write set: their backend waits for applied_index */
 	GivenUp		given_up[GIVEN_UP_KINDS];
-	uint64		given_up_xid;	/* see given_up_last_xid() */
+	uint64		given_up_xid;	/* see abandoned_commit_last_xid() */
 	bool		position_valid;
 	ItemPointerData position_tid;
 	uint64		recorded_index; /* what the position row says */
@@ -113,7 +113,7 @@ extern void turn_note_chosen(uint64 index);
 extern void turn_close_before(uint64 index);
 
 /* By backend id: the local transaction that may not submit any more, and what it stands in the way of.  Under the mutex. */
-extern DoomedTransaction *doomed_transactions;
+extern AbortMark *abort_marks;
 
 /* Dense, so that the owner of the next turn is found within a few cache lines. */
 extern uint64 *waiting_index;
@@ -131,10 +131,10 @@ proposal_awaits_apply(ProposalKind kind)
 	return kind == PROPOSAL_DETACHED || kind == PROPOSAL_AT_ONCE || kind == PROPOSAL_MEMBER_CHANGE;
 }
 
-/* given_up.c, under the mutex: its backend is about to leave it. */
-extern void given_up_note(const ProposalSlot *item);
+/* abandoned_commits.c, under the mutex: its backend is about to leave it. */
+extern void abandoned_commit_note(const ProposalSlot *item);
 
-/* Under the mutex: returns the payload that the caller is to free once the mutex is released; then it calls waiting_line_admit(). */
+/* Under the mutex: returns the payload that the caller is to free once the mutex is released; then it calls wait_queue_admit(). */
 extern dsa_pointer proposal_free_slot(int slot);
 
 #endif							/* QUORUM_PROPOSAL_QUEUE_INTERNAL_H */

@@ -14,11 +14,11 @@
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
-#include "ipc/database_positions.h"
-#include "ipc/proposal_queue_internal.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
-#include "ipc/waiting_line.h"
+#include "ipc/positions/database_positions.h"
+#include "ipc/proposals/proposal_queue_internal.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/proposals/wait_queue.h"
+#include "ipc/reads/read_round.h"
 
 /* ---- the caller holds the mutex ---- */
 
@@ -203,7 +203,7 @@ proposal_finish(int slot)
 	SpinLockAcquire(&proposal_queue->mutex);
 	proposal_queue->highest_committed = Max(proposal_queue->highest_committed, waiting_index[slot]);
 	finish_move(waiting_index[slot], proposal_queue->slots[slot].xid, slot);
-	waiting_line_admit();
+	wait_queue_admit();
 }
 
 /* ---- indexes ---- */

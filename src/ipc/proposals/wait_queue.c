@@ -1,5 +1,5 @@
 /*
- * waiting_line.c
+ * wait_queue.c
  *	  A FIFO queue of backends that wait for a slot of the proposal queue, or for payload memory.
  *
  * Process: client backends, and any process that frees a slot or memory.  That process hands a slot
@@ -24,8 +24,8 @@
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
-#include "ipc/proposal_queue_internal.h"
-#include "ipc/waiting_line.h"
+#include "ipc/proposals/proposal_queue_internal.h"
+#include "ipc/proposals/wait_queue.h"
 
 #define NOBODY 0				/* backend IDs start at 1 */
 #define LONGEST_WAIT_MS 1000
@@ -40,20 +40,20 @@ typedef struct Waiter
 	Latch	   *latch;
 } Waiter;
 
-typedef struct WaitingLine
+typedef struct WaitQueue
 {
 	int			head;
 	int			tail;
 	Waiter		waiters[FLEXIBLE_ARRAY_MEMBER]; /* by backend ID */
-} WaitingLine;
+} WaitQueue;
 
-static WaitingLine *line = NULL;
+static WaitQueue *line = NULL;
 static bool is_enlisted = false;	/* this backend is waiting, or has an unused slot */
 
 static Size
 shared_size(void)
 {
-	return MAXALIGN(add_size(offsetof(WaitingLine, waiters), mul_size(MaxBackends + 1, sizeof(Waiter))));
+	return MAXALIGN(add_size(offsetof(WaitQueue, waiters), mul_size(MaxBackends + 1, sizeof(Waiter))));
 }
 
 static void
@@ -63,7 +63,7 @@ initialize_shared(void)
 		line->waiters[i].slot = NO_SLOT;
 }
 
-const SharedArea waiting_line_area = {
+const SharedArea wait_queue_area = {
 	.name = "pg_quorum waiting line",
 	.pointer = &line,
 	.get_size = shared_size,
@@ -90,7 +90,7 @@ append(int id, Size length)
 }
 
 static void
-remove_from_line(int id)
+remove_from_queue(int id)
 {
 	Waiter	   *waiter = &line->waiters[id];
 
@@ -117,7 +117,7 @@ admit_first(void)
 	line->waiters[id].slot = proposal_reserve_slot(line->waiters[id].length);
 	if (line->waiters[id].slot == NO_SLOT)
 		return NULL;
-	remove_from_line(id);
+	remove_from_queue(id);
 	return line->waiters[id].latch;
 }
 
@@ -128,7 +128,7 @@ admit_first(void)
  * freed something, so it sees every backend that was waiting by then.
  */
 void
-waiting_line_admit(void)
+wait_queue_admit(void)
 {
 	Latch	   *latch;
 
@@ -211,26 +211,26 @@ wait_for_slot(void)
 }
 
 int
-waiting_line_take_slot(Size length)
+wait_queue_take_slot(Size length)
 {
 	int			slot = take_slot_or_wait(length);
 
 	if (slot == NO_SLOT)
 		slot = wait_for_slot();
 	if (slot == NO_SLOT)
-		waiting_line_leave();
+		wait_queue_leave();
 	return slot;
 }
 
 void
-waiting_line_slot_is_used(void)
+wait_queue_slot_is_used(void)
 {
 	line->waiters[MyBackendId].slot = NO_SLOT;
 	is_enlisted = false;
 }
 
 void
-waiting_line_leave(void)
+wait_queue_leave(void)
 {
 	Waiter	   *own;
 
@@ -240,10 +240,10 @@ waiting_line_leave(void)
 	own = &line->waiters[MyBackendId];
 	SpinLockAcquire(&proposal_queue->mutex);
 	if (own->is_waiting)
-		remove_from_line(MyBackendId);
+		remove_from_queue(MyBackendId);
 	if (own->slot != NO_SLOT)
 		(void) proposal_free_slot(own->slot);
 	own->slot = NO_SLOT;
 	SpinLockRelease(&proposal_queue->mutex);
-	waiting_line_admit();
+	wait_queue_admit();
 }

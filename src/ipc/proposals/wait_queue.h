@@ -1,15 +1,15 @@
 /*
- * waiting_line.h
+ * wait_queue.h
  *	  A FIFO queue of backends that wait for a slot of the proposal queue, or for payload memory.
  */
-#ifndef QUORUM_WAITING_LINE_H
-#define QUORUM_WAITING_LINE_H
+#ifndef QUORUM_WAIT_QUEUE_H
+#define QUORUM_WAIT_QUEUE_H
 
 #include "postgres.h"
 
 #include "base/util/shared_area.h"
 
-extern const SharedArea waiting_line_area;
+extern const SharedArea wait_queue_area;
 
 /* ---- client backends ---- */
 
@@ -17,16 +17,16 @@ extern const SharedArea waiting_line_area;
  * Reserves a slot with room for a payload of that length.  Waits interruptibly, and raises 53400
  * after quorum.commit_timeout.  Returns -1 if this node loses its quorum meanwhile.
  */
-extern int	waiting_line_take_slot(Size length);
+extern int	wait_queue_take_slot(Size length);
 
 /* Leaves the queue and frees an unused slot.  Call after any error, even one that is caught. */
-extern void waiting_line_leave(void);
+extern void wait_queue_leave(void);
 
 /* Records that the reserved slot is now in use.  The caller holds the proposal queue's mutex. */
-extern void waiting_line_slot_is_used(void);
+extern void wait_queue_slot_is_used(void);
 
 /* ---- after freeing a slot or payload memory, and releasing the mutex ---- */
 
-extern void waiting_line_admit(void);
+extern void wait_queue_admit(void);
 
-#endif							/* QUORUM_WAITING_LINE_H */
+#endif							/* QUORUM_WAIT_QUEUE_H */

@@ -26,9 +26,9 @@
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
-#include "ipc/exact_snapshot.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/exact_snapshot.h"
+#include "ipc/reads/read_round.h"
 
 #define CHECK_INTERVAL_MS 100
 
@@ -39,7 +39,7 @@
  * missing entry may be a large one that the apply worker is applying again.
  */
 static bool
-await_index(uint64 index, int patience_ms)
+await_index(uint64 index, int max_wait_ms)
 {
 	uint64		seen_progress = 0;
 	int64		stalled_since = monotonic_us();
@@ -56,7 +56,7 @@ await_index(uint64 index, int patience_ms)
 			stalled_since = monotonic_us();
 		seen_progress = progress;
 		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
-			(patience_ms != 0 && ms_since(stalled_since) >= patience_ms))
+			(max_wait_ms != 0 && ms_since(stalled_since) >= max_wait_ms))
 			return turn_applied_index() >= index;
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 	}
@@ -103,14 +103,14 @@ release_order(int code, Datum argument)
  * that were granted before have finished, every snapshot is a prefix.
  */
 static Snapshot
-take_in_order(Snapshot (*take) (void), int patience_ms)
+take_in_order(Snapshot (*take) (void), int max_wait_ms)
 {
 	volatile Snapshot snapshot = NULL;
 
 	turn_hold_order();
 	PG_ENSURE_ERROR_CLEANUP(release_order, (Datum) 0);
 	{
-		if (await_index(turn_highest_granted(), patience_ms))
+		if (await_index(turn_highest_granted(), max_wait_ms))
 			snapshot = take();
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(release_order, (Datum) 0);
@@ -119,7 +119,7 @@ take_in_order(Snapshot (*take) (void), int patience_ms)
 }
 
 Snapshot
-exact_snapshot_try(Snapshot (*take) (void), int patience_ms)
+exact_snapshot_try(Snapshot (*take) (void), int max_wait_ms)
 {
 	for (int attempt = 0; attempt < 2; attempt++)
 	{
@@ -129,10 +129,10 @@ exact_snapshot_try(Snapshot (*take) (void), int patience_ms)
 
 		if (last == 0)
 			return snapshot;
-		if (!await_index(last, patience_ms))
+		if (!await_index(last, max_wait_ms))
 			return NULL;
 	}
-	return take_in_order(take, patience_ms);
+	return take_in_order(take, max_wait_ms);
 }
 
 void

@@ -18,9 +18,9 @@
 
 /*
  * Calls `take`, three times at most, until it returns a snapshot without a gap.  Returns NULL if this
- * node has stopped applying the log, or made no progress for patience_ms (0: no limit).
+ * node has stopped applying the log, or made no progress for max_wait_ms (0: no limit).
  */
-extern Snapshot exact_snapshot_try(Snapshot (*take) (void), int patience_ms);
+extern Snapshot exact_snapshot_try(Snapshot (*take) (void), int max_wait_ms);
 
 /* Raises the error for a NULL result of exact_snapshot_try(). */
 pg_noreturn extern void exact_snapshot_report_gap(void);

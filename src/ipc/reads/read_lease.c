@@ -9,7 +9,7 @@
 #include "port/atomics.h"
 
 #include "base/util/monotonic_clock.h"
-#include "ipc/read_lease.h"
+#include "ipc/reads/read_lease.h"
 
 typedef struct ReadLease
 {

@@ -20,9 +20,9 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
 
 #define NOBODY 0				/* backend ids start at 1 */
 #define WAKEUPS_AT_ONCE 32

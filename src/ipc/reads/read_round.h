@@ -42,7 +42,7 @@ extern const SharedArea read_round_area;
 /* Asks for a read index, and to be woken (MyLatch) once that is applied. */
 extern void read_round_ask(void);
 
-/* A round whose answer the caller does not wait for.  It makes the leader send what it holds back for this node (consensus/core/thrift.c). */
+/* A round whose answer the caller does not wait for.  It makes the leader send what it holds back for this node (consensus/core/thrifty.c). */
 extern void read_round_ask_for_news(void);
 
 /* As if a round had given this index.  Entries that are gathered for the apply worker are given to it now. */

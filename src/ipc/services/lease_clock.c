@@ -19,8 +19,8 @@
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/lease_clock.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/services/lease_clock.h"
 #include "log/entries/index_times.h"
 
 #define TRANCHE "pg_quorum lease clock"

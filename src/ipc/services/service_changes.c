@@ -32,11 +32,11 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
-#include "ipc/lease_clock.h"
-#include "ipc/service_changes.h"
+#include "ipc/services/lease_clock.h"
+#include "ipc/services/service_changes.h"
 
 #define QUEUE_LIMIT 0.9
-#define LOCK_PATIENCE_MS 200
+#define LOCK_TIMEOUT_MS 200
 #define REPORT_INTERVAL_MS 60000
 
 typedef struct Notification
@@ -54,7 +54,7 @@ static struct
 }		   *shared = NULL;
 
 static bool lease_has_changed = false;	/* these four describe the current transaction */
-static bool keeper_has_changed = false;	/* a keeper row, which renews sessions' locks */
+static bool renewal_has_changed = false;	/* a row of lease_keeper, which renews sessions' locks */
 static bool config_has_changed = false;
 static bool age_counts = false;	/* the lease clock must record this commit */
 static List *notifications = NIL;	/* apply worker; both in TopTransactionContext */
@@ -191,9 +191,9 @@ service_changes_note(Relation relation, TupleTableSlot *old_row, TupleTableSlot 
 	if (table == SERVICE_TABLE_COUNT)
 		return;
 	lease_has_changed |= table == SERVICE_LEASE;
-	keeper_has_changed |= table == SERVICE_KEEPER;
+	renewal_has_changed |= table == SERVICE_LEASE_KEEPER;
 	config_has_changed |= table == SERVICE_CONFIG;
-	if (!age_counts && (table == SERVICE_LEASE || table == SERVICE_KEEPER || table == SERVICE_MESSAGE))
+	if (!age_counts && (table == SERVICE_LEASE || table == SERVICE_LEASE_KEEPER || table == SERVICE_MESSAGE))
 	{
 		lease_clock_prepare();
 		age_counts = true;
@@ -228,7 +228,7 @@ take_notification_lock(void)
 	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, InvalidOid, 0);	/* as PreCommit_Notify() does */
 	for (int waited_ms = 0; LockAcquire(&tag, AccessExclusiveLock, false, true) == LOCKACQUIRE_NOT_AVAIL; waited_ms++)
 	{
-		if (waited_ms >= LOCK_PATIENCE_MS && commit_waits_for_standby())
+		if (waited_ms >= LOCK_TIMEOUT_MS && commit_waits_for_standby())
 			return false;
 		CHECK_FOR_INTERRUPTS();
 		pg_usleep(1000);
@@ -284,7 +284,7 @@ service_changes_committed(uint64 index)
 		ConditionVariableBroadcast(&shared->locks_changed);
 	if (config_has_changed)
 		(void) pg_atomic_fetch_add_u32(&shared->config_changes, 1);
-	if (lease_has_changed || keeper_has_changed)
+	if (lease_has_changed || renewal_has_changed)
 		service_changes_on_locks();
 	service_changes_forget();
 }
@@ -292,7 +292,7 @@ service_changes_committed(uint64 index)
 pg_attribute_hot void
 service_changes_forget(void)
 {
-	lease_has_changed = keeper_has_changed = config_has_changed = age_counts = false;
+	lease_has_changed = renewal_has_changed = config_has_changed = age_counts = false;
 	notifications = NIL;
 	noted_hashes = NULL;
 }

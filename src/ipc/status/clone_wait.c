@@ -15,9 +15,9 @@
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "base/util/monotonic_clock.h"
-#include "ipc/clone_wait.h"
-#include "ipc/node_problems.h"
-#include "ipc/resync_state.h"
+#include "ipc/apply/resync_state.h"
+#include "ipc/status/clone_wait.h"
+#include "ipc/status/node_problems.h"
 
 #define REFUSAL_PATH QUORUM_DIRECTORY "/clone_refusal"
 

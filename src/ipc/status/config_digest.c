@@ -12,8 +12,8 @@
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
-#include "ipc/config_digest.h"
-#include "ipc/known_nodes.h"
+#include "ipc/status/config_digest.h"
+#include "ipc/status/known_nodes.h"
 
 /*
  * A change reaches the nodes one after the other, so a difference must last to count.  A digest that
@@ -26,7 +26,7 @@ const DigestItem digest_items[] = {
 	[DIGEST_LOGIN_RULES] = {"pg_hba.conf", PROBLEM_LOGIN_RULES_DIFFER},
 #define LIMIT(name) {name, PROBLEM_LIMIT_IS_LOWER},
 #define AFFECTS_RESULTS(name) {name, PROBLEM_SETTINGS_DIFFER},
-#include "../../quorumctl/machine_settings.def"
+#include "../../../quorumctl/machine_settings.def"
 };
 const int	digest_item_count = lengthof(digest_items);
 
@@ -34,19 +34,19 @@ StaticAssertDecl(lengthof(digest_items) <= DIGEST_MAX_ITEMS, "too many items for
 
 static const char *const per_node_patterns[] = {
 #define PER_NODE(pattern) pattern,
-#include "../../quorumctl/machine_settings.def"
+#include "../../../quorumctl/machine_settings.def"
 	NULL
 };
 
 static const char *const tuning_patterns[] = {
 #define TUNING(pattern) pattern,
-#include "../../quorumctl/machine_settings.def"
+#include "../../../quorumctl/machine_settings.def"
 	NULL
 };
 
 static const char *const overridable_patterns[] = {
 #define OVERRIDABLE(pattern) pattern,
-#include "../../quorumctl/machine_settings.def"
+#include "../../../quorumctl/machine_settings.def"
 	NULL
 };
 

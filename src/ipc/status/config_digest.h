@@ -19,7 +19,7 @@
 #include "postgres.h"
 
 #include "base/util/shared_area.h"
-#include "ipc/node_problems.h"
+#include "ipc/status/node_problems.h"
 
 #define DIGEST_INTERVAL_MS 10000	/* it is published this often, and after each reload */
 #define DIGEST_MAX_ITEMS 48

@@ -8,9 +8,9 @@
 #include "tcop/tcopprot.h"
 
 #include "base/util/wait.h"
-#include "ipc/failover_watch.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_verdict.h"
+#include "ipc/status/failover_watch.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_readiness.h"
 
 #define GRACE_MS 5000			/* longer than an election or a quick restart */
 #define WARNING_INTERVAL_MS 60000
@@ -54,7 +54,7 @@ why_unfit(const MemberState *member)
 	/* Release 1.0 sends no reports, so contact is all that is known of it. */
 	if (!known_nodes_find(member->node_id, &node) || !known_node_is_fresh(&node))
 		return member->link.node_has_stopped ? "has stopped" : member->reachable ? NULL : "is unreachable";
-	return node_verdict(&node.report).obstacle;
+	return node_readiness(&node.report).obstacle;
 }
 
 /* A node that is joining has not yet had the chance to become a voter. */

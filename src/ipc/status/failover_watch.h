@@ -3,7 +3,7 @@
  *	  Notices on the leader that no replica could take over, and says so.
  *
  * A replica can take over if it is a voter with tables that is in contact and has no obstacle
- * (node_verdict.h).  A cluster without any replica never had failover, and is left alone.
+ * (node_readiness.h).  A cluster without any replica never had failover, and is left alone.
  * Whether the others would still be a majority is not judged here: each absent node has its own alert.
  *
  * Process: the consensus worker looks; client backends read the result.  Locks: a spinlock of its own.

@@ -18,12 +18,12 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/version.h"
 #include "base/util/wait_events.h"
-#include "ipc/known_nodes.h"
-#include "ipc/open_requests.h"
-#include "ipc/read_round.h"
-#include "ipc/resync_state.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/apply/resync_state.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
+#include "ipc/status/known_nodes.h"
 
 #define LOST_AFTER_MS 2000
 #define FORGET_REMOVED_AFTER_MS 5000	/* whoever waits for such a node has seen it fall silent by then */
@@ -471,12 +471,12 @@ must_await(uint64 index, int64 began_at, bool is_last_look)
 }
 
 void
-known_nodes_await_applied(uint64 index, int patience_ms)
+known_nodes_await_applied(uint64 index, int max_wait_ms)
 {
 	int64		began_at = monotonic_us();
 
 	ConditionVariablePrepareToSleep(&known->report_came);
-	while (must_await(index, began_at, ms_since(began_at) >= patience_ms || QueryCancelPending || ProcDiePending))
+	while (must_await(index, began_at, ms_since(began_at) >= max_wait_ms || QueryCancelPending || ProcDiePending))
 	{
 		shmem_wake_consensus();
 		(void) ConditionVariableTimedSleep(&known->report_came, REPORT_INTERVAL_MS / 4, quorum_wait(WAIT_OTHER_NODE));

@@ -19,7 +19,7 @@
 #include "postgres.h"
 
 #include "base/util/shared_area.h"
-#include "ipc/node_report.h"
+#include "ipc/status/node_report.h"
 
 #define REPORT_INTERVAL_MS 200		/* in a small cluster; see reports.c */
 #define REPORT_FRESH_MS 1200		/* an older report is stale */
@@ -86,11 +86,11 @@ extern void own_last_error(char *text, Size size);
 /* ---- waiting for the others ---- */
 
 /*
- * Waits at most patience_ms until the other nodes have applied the log up to `index`. Skips nodes
+ * Waits at most max_wait_ms until the other nodes have applied the log up to `index`. Skips nodes
  * that are down, and those that have not yet reached an index for which an earlier wait timed out.
  * Raises no error.
  */
-extern void known_nodes_await_applied(uint64 index, int patience_ms);
+extern void known_nodes_await_applied(uint64 index, int max_wait_ms);
 
 /* The highest index that a session waits for in that way; 0: none. */
 extern uint64 known_nodes_awaited_index(void);

@@ -6,7 +6,7 @@
 
 #include "storage/spin.h"
 
-#include "ipc/node_problems.h"
+#include "ipc/status/node_problems.h"
 
 StaticAssertDecl(PROBLEM_KIND_COUNT <= 32, "a status report has 32 bits for the kinds of problem");
 

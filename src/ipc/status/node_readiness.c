@@ -1,10 +1,10 @@
 /*
- * node_verdict.c
- *	  See node_verdict.h.
+ * node_readiness.c
+ *	  See node_readiness.h.
  */
 #include "postgres.h"
 
-#include "ipc/node_verdict.h"
+#include "ipc/status/node_readiness.h"
 
 /* Worse than any number of lesser problems. */
 #define RANK_OF_OBSTACLE PROBLEM_KIND_COUNT
@@ -57,12 +57,12 @@ find_obstacle(const NodeReport *report)
 	return kind >= 0 ? problem_kinds[kind].text : NULL;
 }
 
-NodeVerdict
-node_verdict(const NodeReport *report)
+NodeReadiness
+node_readiness(const NodeReport *report)
 {
 	const char *obstacle = find_obstacle(report);
 
-	return (NodeVerdict) {
+	return (NodeReadiness) {
 		.obstacle = obstacle,
 		.rank = obstacle != NULL ? RANK_OF_OBSTACLE : problems_rank(&report->problems)
 	};

@@ -1,5 +1,5 @@
 /*
- * node_verdict.h
+ * node_readiness.h
  *	  The one answer to "could this node take over?", from its status report.
  *
  * The views, failover_watch.c and the choice of a successor all ask here.  Whether the node is a
@@ -7,20 +7,20 @@
  *
  * Pure.  Process: any.
  */
-#ifndef QUORUM_NODE_VERDICT_H
-#define QUORUM_NODE_VERDICT_H
+#ifndef QUORUM_NODE_READINESS_H
+#define QUORUM_NODE_READINESS_H
 
 #include "postgres.h"
 
-#include "ipc/node_report.h"
+#include "ipc/status/node_report.h"
 
-typedef struct NodeVerdict
+typedef struct NodeReadiness
 {
 	const char *obstacle;		/* completes "node n1 ..."; NULL if it could serve as the leader */
 	int			rank;			/* among successors the lowest is preferred; 0: no problem */
-} NodeVerdict;
+} NodeReadiness;
 
-extern NodeVerdict node_verdict(const NodeReport *report);
+extern NodeReadiness node_readiness(const NodeReport *report);
 
 /* The rank that these problems alone give a node. */
 extern int	problems_rank(const NodeProblems *problems);
@@ -31,4 +31,4 @@ extern int	problems_find_obstacle(const NodeProblems *problems);
 /* The same, or else the first urgent problem. */
 extern int	problems_find_trouble(const NodeProblems *problems);
 
-#endif							/* QUORUM_NODE_VERDICT_H */
+#endif							/* QUORUM_NODE_READINESS_H */

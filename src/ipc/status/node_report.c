@@ -5,7 +5,7 @@
 #include "postgres.h"
 
 #include "base/util/file_bytes.h"
-#include "ipc/node_report.h"
+#include "ipc/status/node_report.h"
 
 #define MAGIC 0x514E
 #define FRAME_VERSION 1

@@ -17,9 +17,9 @@
 
 #include "base/node/link_report.h"
 #include "base/node/shmem.h"
-#include "ipc/config_digest.h"
-#include "ipc/flow_control.h"
-#include "ipc/node_problems.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/status/config_digest.h"
+#include "ipc/status/node_problems.h"
 
 /* Sizes include the terminating zero.  Longer texts are truncated. */
 #define REPORT_VERSION_BYTES 32
@@ -78,7 +78,7 @@ typedef enum StreamState
 	STREAM_WORKING
 } StreamState;
 
-/* Another node's open transaction that the reporting node applies (replica/apply/ahead.h). */
+/* Another node's open transaction that the reporting node applies (replica/apply/streaming/streaming_apply.h). */
 typedef struct ReportedStream
 {
 	uint64		group;

@@ -228,7 +228,7 @@ certifier_refill_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 size_t
 certifier_memory_size(uint32_t key_capacity, uint32_t token_capacity)
 {
-	return recent_size(key_capacity) + recent_size(token_capacity) + sizeof(TableUses) + sizeof(PieceGroups);
+	return recent_size(key_capacity) + recent_size(token_capacity) + sizeof(TableUses) + sizeof(ChunkGroups);
 }
 
 void
@@ -238,7 +238,7 @@ certifier_init(Certifier *certifier, void *memory, uint32_t key_capacity, uint32
 	recent_init(&certifier->keys, memory, key_capacity);
 	recent_init(&certifier->tokens, (char *) memory + recent_size(key_capacity), token_capacity);
 	certifier->tables = (TableUses *) ((char *) memory + recent_size(key_capacity) + recent_size(token_capacity));
-	certifier->pieces = (PieceGroups *) (certifier->tables + 1);
+	certifier->pieces = (ChunkGroups *) (certifier->tables + 1);
 }
 
 /* ---- keys as bytes ---- */

@@ -27,7 +27,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "log/entries/piece_groups.h"
+#include "log/entries/chunk_groups.h"
 #include "log/entries/table_uses.h"
 
 #ifndef CERTIFIER_KEY_CAPACITY
@@ -44,13 +44,13 @@
  */
 #define CERTIFIER_OFFICE_KEY UINT64_C(0x6F66666963653031)
 
-/* Of no table either, see transaction/capture/serializable.c.  Reading the first does not count as a read of data. */
+/* Of no table either, see transaction/capture/keys/serializable.c.  Reading the first does not count as a read of data. */
 #define CERTIFIER_LOG_ORDER_KEY UINT64_C(0x6F72646572303031)
 #define CERTIFIER_RESUME_SSI_KEY UINT64_C(0x726573756D653031)
 
 /*
  * Written by an entry that renames or drops an object, and read by one whose rows name an object
- * (transaction/capture/name_changes.c).  That is no read of data, and needs log format 5.
+ * (transaction/capture/keys/name_changes.c).  That is no read of data, and needs log format 5.
  * CERTIFIER_NAME_READ treats any key in that way.
  */
 #define CERTIFIER_NAMES_KEY UINT64_C(0x6E616D6573303031)
@@ -89,7 +89,7 @@ typedef struct Certifier
 	uint64_t	token_floor;	/* tokens and fences of entries up to here may be forgotten */
 	bool		has_fences;
 	TableUses  *tables;			/* users are spared each other from table_uses_begin() on */
-	PieceGroups *pieces;		/* consensus/verdict.c's: part of what a verdict depends on */
+	ChunkGroups *pieces;		/* consensus/verdict.c's: part of what a verdict depends on */
 } Certifier;
 
 typedef enum CertifierReason

@@ -1,11 +1,11 @@
 /*
- * piece.h
- *	  A chunk ("piece") of a streamed transaction: a log entry that has no effect by itself.
+ * chunk.h
+ *	  A chunk of a streamed transaction: a log entry that has no effect by itself.
  *
  * A transaction that does not fit into one entry is sent in chunks, and a final entry decides the
  * outcome of the whole group (WRITESET_PIECES in writeset.h).  A chunk consists of:
- *	 u8 'P', u8 PieceKind, u64 group, u32 chunk number (from 0),
- *	 u64 log index of the chunk whose number is lower by PIECES_SIDE_BY_SIDE (0 if none),
+ *	 u8 'P', u8 ChunkKind, u64 group, u32 chunk number (from 0),
+ *	 u64 log index of the chunk whose number is lower by CHUNKS_IN_FLIGHT (0 if none),
  *	 and a part of the group's stream.
  *
  * In a tagged database (base/catalog/instance.h), a chunk of changes begins with 'T' instead, and has
@@ -18,56 +18,56 @@
  * has another kind byte, but counts like any other.
  *
  * The final entry lists the newest chunks, and each chunk points to an earlier one whose index its
- * sender already knew.  So all chunks can be found, however many there are.  piece_groups.h tracks
+ * sender already knew.  So all chunks can be found, however many there are.  chunk_groups.h tracks
  * the open groups.
  */
-#ifndef QUORUM_PIECE_H
-#define QUORUM_PIECE_H
+#ifndef QUORUM_CHUNK_H
+#define QUORUM_CHUNK_H
 
 #include "postgres.h"
 
 #define LOG_ENTRY_MAX_BYTES (256 * 1024)	/* from log format 3 on */
-#define PIECES_SIDE_BY_SIDE 4		/* most chunks that a group has in flight */
-#define PIECE_MARK 'P'				/* in the place of a write set's version */
-#define PIECE_TAGGED_MARK 'T'		/* from log format 5 on */
-#define PIECE_HEAD_BYTES 22
+#define CHUNKS_IN_FLIGHT 4			/* most chunks that a group has in flight */
+#define CHUNK_MARK 'P'				/* in the place of a write set's version */
+#define CHUNK_TAGGED_MARK 'T'		/* from log format 5 on */
+#define CHUNK_HEAD_BYTES 22
 #define DATABASE_TAG_BYTES 4
 
-typedef enum PieceKind
+typedef enum ChunkKind
 {
-	PIECE_DATA = 0,
-	PIECE_GIVEN_UP,				/* no more chunks and no final entry follow */
-	PIECE_REQUEST,				/* confirmation.h; these two from log format 4 on */
-	PIECE_ANSWER,
+	CHUNK_DATA = 0,
+	CHUNK_CANCELED,				/* no more chunks and no final entry follow */
+	CHUNK_REQUEST,				/* confirmation.h; these two from log format 4 on */
+	CHUNK_ANSWER,
 
 	/*
 	 * From log format 5 on: COMMIT has begun after early chunks.  earlier_index is that of chunk 0.  With
 	 * 0 there, it is a keepalive: COMMIT is still waiting for the replicas.
 	 */
-	PIECE_COMMITTING
-} PieceKind;
+	CHUNK_COMMITTING
+} ChunkKind;
 
-typedef struct PieceHead
+typedef struct ChunkHead
 {
-	PieceKind	kind;
+	ChunkKind	kind;
 	uint64		group;
 	uint32		number;
 	uint64		earlier_index;
 	bool		is_tagged;
-	bool		is_early;		/* only for PIECE_DATA, from log format 5 on */
-} PieceHead;
+	bool		is_early;		/* only for CHUNK_DATA, from log format 5 on */
+} ChunkHead;
 
 /* Returns true, and fills *head, if the entry is a chunk. */
-extern bool piece_peek(const char *payload, Size length, PieceHead *head);
+extern bool chunk_peek(const char *payload, Size length, ChunkHead *head);
 
 /* Where the stream begins in a chunk of changes. */
 static inline Size
-piece_stream_offset(bool is_tagged)
+chunk_stream_offset(bool is_tagged)
 {
-	return PIECE_HEAD_BYTES + (is_tagged ? DATABASE_TAG_BYTES : 0);
+	return CHUNK_HEAD_BYTES + (is_tagged ? DATABASE_TAG_BYTES : 0);
 }
 
-/* Writes PIECE_HEAD_BYTES bytes. */
-extern void piece_encode_head(char *bytes, const PieceHead *head);
+/* Writes CHUNK_HEAD_BYTES bytes. */
+extern void chunk_encode_head(char *bytes, const ChunkHead *head);
 
-#endif							/* QUORUM_PIECE_H */
+#endif							/* QUORUM_CHUNK_H */

@@ -14,27 +14,27 @@
 #include "log/entries/confirmation.h"
 
 #define SQLSTATE_BYTES 5
-#define MAX_PIECE_DISTANCE 4096	/* in log entries, before a request that does not name it */
-#define NODE_COUNT_OFFSET (PIECE_HEAD_BYTES + PIECES_SIDE_BY_SIDE * 8)
+#define MAX_CHUNK_DISTANCE 4096	/* in log entries, before a request that does not name it */
+#define NODE_COUNT_OFFSET (CHUNK_HEAD_BYTES + CHUNKS_IN_FLIGHT * 8)
 
 static void
-put_head(StringInfo buffer, PieceKind kind, uint64 group, uint32 number, bool is_long)
+put_head(StringInfo buffer, ChunkKind kind, uint64 group, uint32 number, bool is_long)
 {
-	char		bytes[PIECE_HEAD_BYTES];
+	char		bytes[CHUNK_HEAD_BYTES];
 
-	piece_encode_head(bytes, &(PieceHead) {.kind = kind, .group = group, .number = number, .earlier_index = is_long});
+	chunk_encode_head(bytes, &(ChunkHead) {.kind = kind, .group = group, .number = number, .earlier_index = is_long});
 	appendBinaryStringInfo(buffer, bytes, sizeof(bytes));
 }
 
 static bool
-read_head(const LogItem *item, PieceKind kind, PieceHead *head)
+read_head(const LogItem *item, ChunkKind kind, ChunkHead *head)
 {
-	char		bytes[PIECE_HEAD_BYTES];
+	char		bytes[CHUNK_HEAD_BYTES];
 
 	if (item->verdict != LOG_VERDICT_PIECE || item->length < sizeof(bytes))
 		return false;
 	chosen_log_read_head(item, bytes, sizeof(bytes));
-	return piece_peek(bytes, sizeof(bytes), head) && head->kind == kind;
+	return chunk_peek(bytes, sizeof(bytes), head) && head->kind == kind;
 }
 
 /* ---- requests ---- */
@@ -42,9 +42,9 @@ read_head(const LogItem *item, PieceKind kind, PieceHead *head)
 void
 confirm_request_encode(StringInfo buffer, const ConfirmRequest *request)
 {
-	put_head(buffer, PIECE_REQUEST, request->pieces.piece_group, request->pieces.piece_count, request->is_long);
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
-		pq_sendint64(buffer, request->pieces.newest_pieces[i]);
+	put_head(buffer, CHUNK_REQUEST, request->chunks.piece_group, request->chunks.piece_count, request->is_long);
+	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
+		pq_sendint64(buffer, request->chunks.newest_pieces[i]);
 	pq_sendbyte(buffer, (uint8) request->node_count);
 	for (int i = 0; i < request->node_count; i++)
 		pq_sendint32(buffer, request->nodes[i]);
@@ -53,13 +53,13 @@ confirm_request_encode(StringInfo buffer, const ConfirmRequest *request)
 static bool
 decode_request(const LogItem *item, const uint8 *bytes, ConfirmRequest *request)
 {
-	/* The pieces precede the request, which bounds what their reader allocates and reads. */
-	if (request->pieces.piece_count == 0 || request->pieces.piece_count >= item->index)
+	/* The chunks precede the request, which bounds what their reader allocates and reads. */
+	if (request->chunks.piece_count == 0 || request->chunks.piece_count >= item->index)
 		return false;
-	for (Size i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	for (Size i = 0; i < CHUNKS_IN_FLIGHT; i++)
 	{
-		request->pieces.newest_pieces[i] = get_uint64(bytes + PIECE_HEAD_BYTES + i * 8);
-		if (request->pieces.newest_pieces[i] >= item->index)
+		request->chunks.newest_pieces[i] = get_uint64(bytes + CHUNK_HEAD_BYTES + i * 8);
+		if (request->chunks.newest_pieces[i] >= item->index)
 			return false;
 	}
 	request->node_count = bytes[NODE_COUNT_OFFSET];
@@ -73,16 +73,16 @@ decode_request(const LogItem *item, const uint8 *bytes, ConfirmRequest *request)
 
 /* Returns 0 if it is not there.  The writer then repeats the request, with the index. */
 static uint64
-find_only_piece(const LogItem *request, uint64 group)
+find_only_chunk(const LogItem *request, uint64 group)
 {
-	for (uint64 index = request->index - 1; index > 0 && request->index - index <= MAX_PIECE_DISTANCE; index--)
+	for (uint64 index = request->index - 1; index > 0 && request->index - index <= MAX_CHUNK_DISTANCE; index--)
 	{
 		LogItem		item;
-		PieceHead	head;
+		ChunkHead	head;
 
 		if (!chosen_log_try_read_item(index, &item))
 			break;
-		if (item.origin == request->origin && read_head(&item, PIECE_DATA, &head) && head.group == group)
+		if (item.origin == request->origin && read_head(&item, CHUNK_DATA, &head) && head.group == group)
 			return index;
 	}
 	return 0;
@@ -91,22 +91,22 @@ find_only_piece(const LogItem *request, uint64 group)
 bool
 confirm_request_read(const LogItem *item, ConfirmRequest *request)
 {
-	PieceHead	head;
+	ChunkHead	head;
 	char	   *payload;
 	bool		is_valid;
 
-	if (item->length <= NODE_COUNT_OFFSET || !read_head(item, PIECE_REQUEST, &head))
+	if (item->length <= NODE_COUNT_OFFSET || !read_head(item, CHUNK_REQUEST, &head))
 		return false;
 	memset(request, 0, sizeof(ConfirmRequest));
-	request->pieces.piece_group = head.group;
-	request->pieces.piece_count = head.number;
+	request->chunks.piece_group = head.group;
+	request->chunks.piece_count = head.number;
 	request->is_long = head.earlier_index != 0;
 	payload = chosen_log_read_payload(item);
 	is_valid = decode_request(item, (const uint8 *) payload, request);
 	pfree(payload);
-	if (is_valid && head.number == 1 && request->pieces.newest_pieces[0] == 0)
-		request->pieces.newest_pieces[0] = find_only_piece(item, head.group);
-	return is_valid && request->pieces.newest_pieces[0] != 0;
+	if (is_valid && head.number == 1 && request->chunks.newest_pieces[0] == 0)
+		request->chunks.newest_pieces[0] = find_only_chunk(item, head.group);
+	return is_valid && request->chunks.newest_pieces[0] != 0;
 }
 
 bool
@@ -147,7 +147,7 @@ put_text(StringInfo buffer, const char *text)
 void
 confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer)
 {
-	put_head(buffer, PIECE_ANSWER, answer->group, answer->outcome, false);
+	put_head(buffer, CHUNK_ANSWER, answer->group, answer->outcome, false);
 	if (answer->outcome != CONFIRM_REFUSED)
 		return;
 	appendStringInfoString(buffer, unpack_sql_state(answer->sqlerrcode));
@@ -191,17 +191,17 @@ decode_refusal(const char *place, const char *end, ConfirmAnswer *answer)
 bool
 confirm_answer_read(const LogItem *item, uint64 group, ConfirmAnswer *answer)
 {
-	PieceHead	head;
+	ChunkHead	head;
 	char	   *payload;
 	bool		is_valid;
 
-	if (!read_head(item, PIECE_ANSWER, &head) || head.group != group)
+	if (!read_head(item, CHUNK_ANSWER, &head) || head.group != group)
 		return false;
 	payload = chosen_log_read_payload(item);
 	if (head.number == CONFIRM_REFUSED)
-		is_valid = decode_refusal(payload + PIECE_HEAD_BYTES, payload + item->length, answer);
+		is_valid = decode_refusal(payload + CHUNK_HEAD_BYTES, payload + item->length, answer);
 	else
-		is_valid = head.number < CONFIRM_REFUSED && item->length == PIECE_HEAD_BYTES;
+		is_valid = head.number < CONFIRM_REFUSED && item->length == CHUNK_HEAD_BYTES;
 	pfree(payload);
 	answer->group = group;
 	if (is_valid)

@@ -2,16 +2,16 @@
  * confirmation.h
  *	  The two entries by which replicas confirm a transaction with DDL before it commits.
  *
- * The writer sends the transaction's changes in pieces, and then a request.  Each replica that the
- * request names applies the changes without committing them, and answers.  Both entries are pieces
+ * The writer sends the transaction's changes in chunks, and then a request.  Each replica that the
+ * request names applies the changes without committing them, and answers.  Both entries are chunks
  * of the transaction's group, and neither has any effect: only the final entry decides.
  *
- * The last field of the head of a piece (piece.h) is 0, or 1 in a request for long work.  After the
+ * The last field of the head of a chunk (chunk.h) is 0, or 1 in a request for long work.  After the
  * head they have these fields, big endian:
  *
- *	 request	number: how many pieces of changes there are.  PIECES_SIDE_BY_SIDE times u64, the
+ *	 request	number: how many chunks of changes there are.  CHUNKS_IN_FLIGHT times u64, the
  *				indexes of the newest of them, as in a final entry; u8 count; count times u32, the
- *				nodes that are asked.  From log format 5 on, the index of an only piece may be 0:
+ *				nodes that are asked.  From log format 5 on, the index of an only chunk may be 0:
  *				the request was sent right behind it.
  *	 answer		number: a ConfirmOutcome.  For CONFIRM_REFUSED, five bytes of SQLSTATE, and the
  *				message and the hint, each as u32 length and text.
@@ -34,7 +34,7 @@
 
 typedef struct ConfirmRequest
 {
-	WriteSetHeader pieces;		/* only piece_group, piece_count and newest_pieces */
+	WriteSetHeader chunks;		/* only piece_group, piece_count and newest_pieces */
 	bool		is_long;		/* it should rather wait for a streaming worker than delay the log */
 	int			node_count;
 	uint32		nodes[QUORUM_MAX_MEMBERS];
@@ -61,7 +61,7 @@ typedef struct ConfirmAnswer
 extern void confirm_request_encode(StringInfo buffer, const ConfirmRequest *request);
 extern void confirm_answer_encode(StringInfo buffer, const ConfirmAnswer *answer);
 
-/* Returns false if the entry is not a request, or is malformed.  Finds a piece whose index is 0. */
+/* Returns false if the entry is not a request, or is malformed.  Finds a chunk whose index is 0. */
 extern bool confirm_request_read(const LogItem *item, ConfirmRequest *request);
 extern bool confirm_request_names(const ConfirmRequest *request, uint32 node_id);
 

@@ -20,23 +20,23 @@ flags_of(const LogItem *item)
 }
 
 static bool
-is_tagged_piece(const LogItem *item)
+is_tagged_chunk(const LogItem *item)
 {
 	char		mark = 0;
 
 	if (item->verdict == LOG_VERDICT_PIECE)
 		chosen_log_read_head(item, &mark, 1);
-	return mark == PIECE_TAGGED_MARK;
+	return mark == CHUNK_TAGGED_MARK;
 }
 
 uint32
 entry_database_tag(const LogItem *item)
 {
-	char		bytes[Max(WRITESET_HEADER_BYTES, PIECE_HEAD_BYTES) + DATABASE_TAG_BYTES];
-	uint32		offset = item->verdict == LOG_VERDICT_PIECE ? PIECE_HEAD_BYTES : WRITESET_HEADER_BYTES;
+	char		bytes[Max(WRITESET_HEADER_BYTES, CHUNK_HEAD_BYTES) + DATABASE_TAG_BYTES];
+	uint32		offset = item->verdict == LOG_VERDICT_PIECE ? CHUNK_HEAD_BYTES : WRITESET_HEADER_BYTES;
 
 	if (item->length < offset + DATABASE_TAG_BYTES ||
-		((flags_of(item) & WRITESET_DATABASE) == 0 && !is_tagged_piece(item)))
+		((flags_of(item) & WRITESET_DATABASE) == 0 && !is_tagged_chunk(item)))
 		return 0;
 	chosen_log_read_head(item, bytes, offset + DATABASE_TAG_BYTES);
 	return get_uint32((const uint8 *) bytes + offset);

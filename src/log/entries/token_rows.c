@@ -163,7 +163,7 @@ role_hash(void)
 uint32
 token_rows_put_owner(StringInfo buffer)
 {
-	has_owner = log_format_in_force() >= LOG_FORMAT_PIECES;
+	has_owner = log_format_in_force() >= LOG_FORMAT_CHUNKS;
 	if (!has_owner)
 		return 0;
 	pq_sendbyte(buffer, WRITESET_TOKEN_OWNER);

@@ -12,7 +12,7 @@
  * and is the same on all nodes.
  *
  * The table is used from log format 3 on, once a client has used a key or another service
- * (api/services/keeper.h).  Until then only certification finds keys, and it keeps the newest
+ * (api/services/services_worker.h).  Until then only certification finds keys, and it keeps the newest
  * CERTIFIER_TOKEN_CAPACITY.
  *
  * Process: any with a database connection, inside a transaction.

@@ -20,7 +20,7 @@
 #include "base/node/log_format.h"
 #include "log/entries/writeset.h"
 
-#define PIECES_LENGTH (8 + 4 + PIECES_SIDE_BY_SIDE * 8)
+#define PIECES_LENGTH (8 + 4 + CHUNKS_IN_FLIGHT * 8)
 #define KNOWN_FLAGS (WRITESET_FENCE | WRITESET_NONCE | WRITESET_PIECES | WRITESET_APART | \
 					 WRITESET_DATABASE | WRITESET_ALONE)
 
@@ -51,7 +51,7 @@ peek_pieces(const char *bytes, Size length, WriteSetHeader *header)
 		return false;
 	header->piece_group = get_u64(bytes);
 	header->piece_count = get_u32(bytes + 8);
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 		header->newest_pieces[i] = get_u64(bytes + 12 + i * 8);
 	return header->piece_count > 0;
 }
@@ -137,7 +137,7 @@ writeset_put_pieces(StringInfo buffer, const WriteSetHeader *header)
 {
 	pq_sendint64(buffer, header->piece_group);
 	pq_sendint32(buffer, header->piece_count);
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 		pq_sendint64(buffer, header->newest_pieces[i]);
 }
 

@@ -16,7 +16,7 @@
 #include "base/catalog/table_checksum.h"
 #include "base/util/compat.h"
 #include "log/entries/certifier.h"
-#include "log/entries/piece.h"
+#include "log/entries/chunk.h"
 
 #define WRITESET_VERSION 2
 #define WRITESET_FLAGS_OFFSET 9
@@ -85,7 +85,7 @@ typedef struct WriteSetHeader
 	const char *keys;			/* in the payload */
 	uint64		piece_group;
 	uint32		piece_count;	/* 0: it has none */
-	uint64		newest_pieces[PIECES_SIDE_BY_SIDE]; /* of number piece_count - 1 and below; 0: there are not so many */
+	uint64		newest_pieces[CHUNKS_IN_FLIGHT];	/* of number piece_count - 1 and below; 0: there are not so many */
 	uint32		database_tag;	/* 0: the home database */
 } WriteSetHeader;
 

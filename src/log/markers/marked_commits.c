@@ -3,7 +3,7 @@
  *	  The markers at the end of entries, and a ring of their commits; see marked_commits.h.
  *
  * Invariants
- *	 1. Entries commit one after the other (ipc/turn.c).  So at most one transaction has marked an
+ *	 1. Entries commit one after the other (ipc/proposals/turn.c).  So at most one transaction has marked an
  *		entry and not ended, and the ring is sorted by index and by LSN.
  *	 2. The ring has every marked commit since its oldest one, and no gap lies between them.
  *	 3. Each index in the ring is that of an entry with verdict APPLY, so every node has its marker.

@@ -1,6 +1,6 @@
 /*
- * value_doubt.c
- *	  Decides from its type and bytes whether every node can read a value; see value_doubt.h.
+ * value_risk.c
+ *	  Decides from its type and bytes whether every node can read a value; see value_risk.h.
  *
  * Must never cost more than a scan of the bytes.  Locks: none.
  */
@@ -11,16 +11,16 @@
 
 #include "log/rows/name_reader.h"
 #include "log/rows/type_parts.h"
-#include "log/rows/value_doubt.h"
+#include "log/rows/value_risk.h"
 
 #define SAFE_LEVELS 500			/* JSON nesting that any server can parse */
 
 /*
- * The doubt about a type's own part of a value, without the types within it.  A type that is not listed
+ * The risk of a type's own part of a value, without the types within it.  A type that is not listed
  * is read back: that includes every type of an extension, and those that PostgreSQL may add.
  */
-static ValueDoubt
-own_doubt(Oid type, bool as_text)
+static ValueRisk
+own_risk(Oid type, bool as_text)
 {
 	switch (type)
 	{
@@ -35,50 +35,50 @@ own_doubt(Oid type, bool as_text)
 		case NUMERICOID:
 		case BYTEAOID:
 		case UUIDOID:
-			return DOUBT_NONE;
+			return RISK_NONE;
 		case INTERVALOID:
-			return as_text ? DOUBT_ALL : DOUBT_NONE;	/* the smallest one cannot be parsed */
+			return as_text ? RISK_ANY : RISK_NONE;	/* the smallest one cannot be parsed */
 		case TEXTOID:
 		case VARCHAROID:
 		case BPCHAROID:
 		case NAMEOID:
-			return DOUBT_ENCODING;
+			return RISK_ENCODING;
 		default:
 			break;
 	}
 
 	/* object_names.c checks these, and knows which names the other nodes can resolve. */
 	if (name_reader_is_name(type))
-		return DOUBT_NONE;
+		return RISK_NONE;
 
 	/* An array is as safe as its elements.  int2vector and oidvector only look like arrays. */
 	if (OidIsValid(get_element_type(type)))
-		return get_array_type(get_element_type(type)) == type ? DOUBT_NONE : DOUBT_ALL;
+		return get_array_type(get_element_type(type)) == type ? RISK_NONE : RISK_ANY;
 	switch (get_typtype(type))
 	{
 		case TYPTYPE_ENUM:
 		case TYPTYPE_DOMAIN:
 		case TYPTYPE_COMPOSITE:
-			return DOUBT_NONE;
+			return RISK_NONE;
 		default:
-			return DOUBT_ALL;
+			return RISK_ANY;
 	}
 }
 
 typedef struct Assessment
 {
 	bool		as_text;
-	ValueDoubt	doubt;			/* the greatest so far */
+	ValueRisk	risk;			/* the greatest so far */
 } Assessment;
 
 static bool
 assess(Oid type, void *argument)
 {
 	Assessment *assessment = argument;
-	ValueDoubt	doubt = own_doubt(type, assessment->as_text);
+	ValueRisk	risk = own_risk(type, assessment->as_text);
 
-	assessment->doubt = Max(assessment->doubt, doubt);
-	return doubt == DOUBT_ALL;
+	assessment->risk = Max(assessment->risk, risk);
+	return risk == RISK_ANY;
 }
 
 static bool
@@ -87,20 +87,20 @@ is_aclitem(Oid type, void *unused)
 	return type == ACLITEMOID;
 }
 
-ValueDoubt
-value_doubt(Oid type, bool as_text)
+ValueRisk
+value_risk(Oid type, bool as_text)
 {
-	Assessment	assessment = {as_text, DOUBT_NONE};
+	Assessment	assessment = {as_text, RISK_NONE};
 
 	/* The nesting is counted only for plain JSON.  Within another type, quoting hides it. */
 	if (type == JSONOID || type == JSONBOID)
-		return DOUBT_LEVELS;
+		return RISK_NESTING;
 
 	/* Within another type aclitemin() reads it, which refuses the number of a dropped role. */
 	if (!name_reader_knows(type) && type_contains(type, is_aclitem, NULL))
-		return DOUBT_ALL;
+		return RISK_ANY;
 	(void) type_contains(type, assess, &assessment);
-	return assessment.doubt;
+	return assessment.risk;
 }
 
 static bool
@@ -134,10 +134,10 @@ has_many_levels(const char *json, uint32 length)
 }
 
 bool
-value_may_be_refused(ValueDoubt doubt, const char *bytes, uint32 length)
+value_may_be_refused(ValueRisk risk, const char *bytes, uint32 length)
 {
-	if (doubt == DOUBT_NONE || doubt == DOUBT_ALL)
-		return doubt == DOUBT_ALL;
+	if (risk == RISK_NONE || risk == RISK_ANY)
+		return risk == RISK_ANY;
 	return !is_ascii(bytes, length) ||
-		(doubt == DOUBT_LEVELS && length > SAFE_LEVELS && has_many_levels(bytes, length));
+		(risk == RISK_NESTING && length > SAFE_LEVELS && has_many_levels(bytes, length));
 }

@@ -1,5 +1,5 @@
 /*
- * value_doubt.h
+ * value_risk.h
  *	  Values that a server has, and another one may refuse to read.
  *
  * PostgreSQL validates the values that it reads, but not all that it computes: rounding can take a
@@ -9,24 +9,24 @@
  *
  * Process: client backends.
  */
-#ifndef QUORUM_VALUE_DOUBT_H
-#define QUORUM_VALUE_DOUBT_H
+#ifndef QUORUM_VALUE_RISK_H
+#define QUORUM_VALUE_RISK_H
 
 #include "postgres.h"
 
 /* In ascending order. */
-typedef enum ValueDoubt
+typedef enum ValueRisk
 {
-	DOUBT_NONE,
-	DOUBT_ENCODING,				/* contains text, which may be invalid in the encoding */
-	DOUBT_LEVELS,				/* JSON, which may also be nested too deeply */
-	DOUBT_ALL
-} ValueDoubt;
+	RISK_NONE,
+	RISK_ENCODING,				/* contains text, which may be invalid in the encoding */
+	RISK_NESTING,				/* JSON, which may also be nested too deeply */
+	RISK_ANY
+} ValueRisk;
 
 /* Classifies a type, with any domains already resolved, in the form in which it is sent. */
-extern ValueDoubt value_doubt(Oid type, bool as_text);
+extern ValueRisk value_risk(Oid type, bool as_text);
 
 /* Returns false only if every node can read the value.  A result of true may be a false alarm. */
-extern bool value_may_be_refused(ValueDoubt doubt, const char *bytes, uint32 length);
+extern bool value_may_be_refused(ValueRisk risk, const char *bytes, uint32 length);
 
-#endif							/* QUORUM_VALUE_DOUBT_H */
+#endif							/* QUORUM_VALUE_RISK_H */

@@ -44,7 +44,7 @@
 #include "log/rows/object_names.h"
 #include "log/rows/stored_jsonb.h"
 #include "log/rows/type_parts.h"
-#include "log/rows/value_doubt.h"
+#include "log/rows/value_risk.h"
 #include "log/rows/writeset_row.h"
 
 #define NO_GUC_LEVEL 0
@@ -68,7 +68,7 @@ typedef struct ColumnCodec
 	Oid			read_parameter;
 	bool		names_objects;	/* object_names.h */
 	List	   *domains;		/* within the type, whose checks reading would run */
-	ValueDoubt	doubt;
+	ValueRisk	doubt;
 } ColumnCodec;
 
 typedef struct RelationCodec
@@ -220,7 +220,7 @@ build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext con
 	old_context = MemoryContextSwitchTo(context);
 	column->domains = domains_within(column->type);
 	MemoryContextSwitchTo(old_context);
-	column->doubt = value_doubt(column->type, column->as_text);
+	column->doubt = value_risk(column->type, column->as_text);
 }
 
 static ColumnCodec *

@@ -17,7 +17,7 @@
  * The new row of an UPDATE may leave out columns that kept their value.  The replica takes them from
  * the row that it replaces, which is the origin's old row: certification rejects a transaction if
  * another has changed the row, or the table's definition, since it was read, and the changes of
- * one transaction are applied in the order in which they were made (capture/change_order.h).
+ * one transaction are applied in the order in which they were made (capture/rows/change_order.h).
  */
 #ifndef QUORUM_WRITESET_ROW_H
 #define QUORUM_WRITESET_ROW_H

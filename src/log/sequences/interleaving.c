@@ -1,15 +1,15 @@
 /*
- * number_shares.c
+ * interleaving.c
  *	  Interleaves sequences, so that each gives only this node's share of the values; see
- *	  number_shares.h.
+ *	  interleaving.h.
  *
  * Nodes do not coordinate a change of shares: each adopts its new share when it learns of it.  So a
  * node that takes over values from others starts beyond all that they can have used.  Normally a
- * sequence is at most STEPS_BEHIND steps behind the other nodes' copies (number_share_least).
+ * sequence is at most STEPS_BEHIND steps behind the other nodes' copies (interleaving_lowest_position).
  *
  * Must never wait for transactions that call nextval().  ALTER SEQUENCE would, so the definition is
  * changed directly in the catalog.  A transaction in progress continues with the old definition,
- * and corrects the sequence before it commits (number_share_keep).  Must never stop apply either: a
+ * and corrects the sequence before it commits (interleaving_realign).  Must never stop apply either: a
  * sequence that cannot be changed is left as it is.
  *
  * Locks: ROW EXCLUSIVE on a sequence, which keeps ALTER SEQUENCE out.
@@ -40,15 +40,15 @@
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/monotonic_clock.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/sequence_place.h"
 #include "log/sequences/sequences.h"
 
-#define STEPS_BEHIND NUMBER_SHARE_STEPS_BEHIND
+#define STEPS_BEHIND INTERLEAVING_MAX_LAG
 #define ROOM_MIN 1024			/* a sequence with fewer values is not interleaved */
 #define RETRY_FIRST_MS 10		/* a commit asks for a pass just before it releases its locks */
 #define RETRY_LONGEST_MS 1000
-#define TABLES_AT_ONCE 64		/* changed in one transaction, which locks each of them */
+#define TABLES_PER_BATCH 64		/* changed in one transaction, which locks each of them */
 
 typedef struct Share
 {
@@ -90,7 +90,7 @@ initialize_shared(void)
 	pg_atomic_init_u64(joined_at, 0);
 }
 
-const SharedArea number_shares_area = {
+const SharedArea interleaving_area = {
 	.name = "pg_quorum number share",
 	.pointer = &joined_at,
 	.size = sizeof(pg_atomic_uint64) + 2 * sizeof(pg_atomic_uint32),
@@ -98,7 +98,7 @@ const SharedArea number_shares_area = {
 };
 
 void
-number_shares_forget(void)
+interleaving_forget(void)
 {
 	pg_atomic_write_u32(shared_share, 0);
 	pg_atomic_write_u64(joined_at, 0);
@@ -107,7 +107,7 @@ number_shares_forget(void)
 /* ---- which share this node has ---- */
 
 void
-number_share_publish(int highest_place, int place)
+interleaving_publish(int highest_place, int place)
 {
 	int			count = 1;
 	uint32		share;
@@ -216,7 +216,7 @@ write_definition(Oid sequence, const SharedNumbers *numbers, Share share)
 }
 
 bool
-number_share_is_part(Form_pg_sequence form)
+sequence_is_interleaved(Form_pg_sequence form)
 {
 	SharedNumbers numbers;
 
@@ -230,7 +230,7 @@ is_own(Form_pg_sequence form, int64 value)
 }
 
 int64
-number_share_next(Form_pg_sequence form, int64 value)
+interleaving_next_value(Form_pg_sequence form, int64 value)
 {
 	int64		distance = distance_behind(form->seqstart, value, form->seqincrement);
 	int64		next;
@@ -243,11 +243,11 @@ number_share_next(Form_pg_sequence form, int64 value)
  * or this node did before a crash.
  */
 int64
-number_share_least(Form_pg_sequence form, int64 value)
+interleaving_lowest_position(Form_pg_sequence form, int64 value)
 {
 	int64		least;
 
-	if (is_own(form, value) || number_shares_are_joining())
+	if (is_own(form, value) || interleaving_is_joining())
 		return value;
 	return pg_sub_s64_overflow(value, STEPS_BEHIND * form->seqincrement, &least) ? PG_INT64_MIN : least;
 }
@@ -268,7 +268,7 @@ move_place(SequencePlace *place, void *context)
 
 	if (pg_add_s64_overflow(place->value, move->ahead, &goal) || goal > move->form->seqmax)
 		goal = place->value;
-	goal = number_share_next(move->form, goal);
+	goal = interleaving_next_value(move->form, goal);
 	if (goal == place->value || goal > move->form->seqmax)
 		return false;
 	place->value = goal;
@@ -302,27 +302,27 @@ next_own_number(Oid sequence, int64 value)
 
 	if (!HeapTupleIsValid(tuple))
 		return value;
-	if (number_share_is_part((Form_pg_sequence) GETSTRUCT(tuple)))
-		next = number_share_next((Form_pg_sequence) GETSTRUCT(tuple), value);
+	if (sequence_is_interleaved((Form_pg_sequence) GETSTRUCT(tuple)))
+		next = interleaving_next_value((Form_pg_sequence) GETSTRUCT(tuple), value);
 	ReleaseSysCache(tuple);
 	return next;
 }
 
 int64
-number_share_keep(Oid sequence, int64 value)
+interleaving_realign(Oid sequence, int64 value)
 {
 	return next_own_number(sequence, value) == value ? value : move(sequence, 0);
 }
 
 int64
-number_share_beyond_all(Oid sequence, int64 value)
+interleaving_upper_bound(Oid sequence, int64 value)
 {
 	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(sequence));
 	int64		beyond = value;
 
 	if (!HeapTupleIsValid(tuple))
 		return value;
-	if (number_share_is_part((Form_pg_sequence) GETSTRUCT(tuple)) &&
+	if (sequence_is_interleaved((Form_pg_sequence) GETSTRUCT(tuple)) &&
 		(pg_add_s64_overflow(value,
 							 (STEPS_BEHIND + 1) * ((Form_pg_sequence) GETSTRUCT(tuple))->seqincrement,
 							 &beyond) ||
@@ -374,7 +374,7 @@ needs_change(Oid sequence, Share share, SharedNumbers *numbers)
 /* ---- transactions that define sequences ---- */
 
 bool
-number_shares_are_defined_here(void)
+interleaving_is_defined_here(void)
 {
 	return defined_in == LOCAL_XID(MyProc);
 }
@@ -382,7 +382,7 @@ number_shares_are_defined_here(void)
 static void
 note_definition(uint32 share)
 {
-	if (!number_shares_are_defined_here())
+	if (!interleaving_is_defined_here())
 		defined_with = share;
 	defined_in = LOCAL_XID(MyProc);
 }
@@ -396,9 +396,9 @@ definitions_are_outdated(void)
 }
 
 void
-number_shares_check_definitions(void)
+interleaving_check_definitions(void)
 {
-	if (number_shares_are_defined_here() && definitions_are_outdated())
+	if (interleaving_is_defined_here() && definitions_are_outdated())
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not commit: the interleaving of sequences changed during the transaction"),
@@ -408,7 +408,7 @@ number_shares_check_definitions(void)
 }
 
 void
-number_shares_at_commit(void)
+interleaving_at_commit(void)
 {
 	if (defined_in == InvalidLocalTransactionId)
 		return;
@@ -419,13 +419,13 @@ number_shares_at_commit(void)
 
 	/* The share changed while the entry was under way.  Commit no value until that is put right. */
 	if (definitions_are_outdated())
-		number_shares_begin_join();
+		interleaving_begin_join();
 	shmem_wake_apply();
 }
 
 /* If the entry takes effect all the same, the apply worker defines the sequence and notes that. */
 void
-number_shares_at_abort(void)
+interleaving_at_abort(void)
 {
 	defined_in = InvalidLocalTransactionId;
 }
@@ -469,7 +469,7 @@ widen_copied_share(Oid sequence)
 }
 
 bool
-number_shares_begin(Oid relid)
+interleaving_begin(Oid relid)
 {
 	uint32		packed = pg_atomic_read_u32(shared_share);
 	Share		share = unpack(packed);
@@ -493,7 +493,7 @@ number_shares_begin(Oid relid)
 }
 
 bool
-number_shares_may_differ(void)
+interleaving_may_differ(void)
 {
 	Share		share = unpack(pg_atomic_read_u32(shared_share));
 	SharedNumbers numbers;
@@ -517,7 +517,7 @@ feeds_replicated_table(Oid sequence)
 }
 
 void
-number_shares_end(Oid relid)
+interleaving_end(Oid relid)
 {
 	const Share all = {1, 0};
 	SharedNumbers numbers;
@@ -560,7 +560,7 @@ correct_definition(Oid sequence)
 }
 
 void
-number_shares_settle(void)
+interleaving_settle(void)
 {
 	List	   *locked;
 	ListCell   *cell;
@@ -647,7 +647,7 @@ adopt_in_table(Oid relid)
 {
 	const ReplicatedTable *table;
 
-	if (changed_tables == TABLES_AT_ONCE || !ConditionalLockRelationOid(relid, RowExclusiveLock))
+	if (changed_tables == TABLES_PER_BATCH || !ConditionalLockRelationOid(relid, RowExclusiveLock))
 	{
 		all_follow = false;
 		return;
@@ -691,7 +691,7 @@ follow_where_different(void)
 }
 
 long
-number_shares_timeout_ms(long timeout_ms)
+interleaving_timeout_ms(long timeout_ms)
 {
 	if (tried_at == 0)
 		return timeout_ms;
@@ -699,7 +699,7 @@ number_shares_timeout_ms(long timeout_ms)
 }
 
 void
-number_shares_follow(void)
+interleaving_reconcile(void)
 {
 	static bool is_first_pass = true;
 	uint32		share;
@@ -724,11 +724,11 @@ number_shares_follow(void)
 	follow_where_different();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
-	if (is_first_pass && changed_tables > 0 && !number_shares_are_joining())
+	if (is_first_pass && changed_tables > 0 && !interleaving_is_joining())
 		ereport(LOG, (errmsg("reconciliation at startup found sequences with an outdated interleaving")));
 	is_first_pass = false;
 	followed = all_follow ? share : followed;
-	tried_at = all_follow || changed_tables == TABLES_AT_ONCE ? 0 : monotonic_us();
+	tried_at = all_follow || changed_tables == TABLES_PER_BATCH ? 0 : monotonic_us();
 	if (tried_at == 0)
 		retry_ms = 0;
 	if (!all_follow && tried_at == 0)
@@ -738,32 +738,32 @@ number_shares_follow(void)
 /* ---- joining ---- */
 
 void
-number_shares_begin_join(void)
+interleaving_begin_join(void)
 {
 	pg_atomic_write_u64(joined_at, DT_NOEND);
 }
 
 bool
-number_shares_are_joining(void)
+interleaving_is_joining(void)
 {
 	return pg_atomic_read_u64(joined_at) == DT_NOEND;
 }
 
 void
-number_shares_end_join(void)
+interleaving_end_join(void)
 {
 	uint32		share = pg_atomic_read_u32(shared_share);
 
-	if (!number_shares_are_joining())
+	if (!interleaving_is_joining())
 		return;
-	pg_read_barrier();			/* number_shares_at_commit() sets its flag first */
+	pg_read_barrier();			/* interleaving_at_commit() sets its flag first */
 	if (pg_atomic_read_u32(needs_reconciling) == 0 &&
-		(share != 0 ? share == followed : log_format_in_force() < LOG_FORMAT_NUMBER_SHARES))
+		(share != 0 ? share == followed : log_format_in_force() < LOG_FORMAT_INTERLEAVING))
 		pg_atomic_write_u64(joined_at, GetCurrentTimestamp());
 }
 
 void
-number_shares_check_joined(Oid sequence)
+interleaving_check_joined(Oid sequence)
 {
 	TimestampTz end = (TimestampTz) pg_atomic_read_u64(joined_at);
 

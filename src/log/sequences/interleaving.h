@@ -1,5 +1,5 @@
 /*
- * number_shares.h
+ * interleaving.h
  *	  Interleaved sequences.  In multi-primary mode, each node takes its own share of the values of
  *	  replicated tables' sequences, so that concurrent inserts never get the same value.
  *
@@ -17,10 +17,10 @@
  * afterwards, is left alone.
  *
  * Process: stated for each function.  Those that access sequences need a transaction, except
- * number_shares_follow().
+ * interleaving_reconcile().
  */
-#ifndef QUORUM_NUMBER_SHARES_H
-#define QUORUM_NUMBER_SHARES_H
+#ifndef QUORUM_INTERLEAVING_H
+#define QUORUM_INTERLEAVING_H
 
 #include "postgres.h"
 
@@ -28,28 +28,28 @@
 
 #include "base/util/shared_area.h"
 
-#define NUMBER_SHARE_STEPS_BEHIND 32	/* how far a sequence may lag the other nodes' */
+#define INTERLEAVING_MAX_LAG 32	/* how far a sequence may lag the other nodes' */
 
 /* Consensus worker: publishes this node's place (from 1) and the highest of all members. */
-extern void number_share_publish(int highest_place, int place);
+extern void interleaving_publish(int highest_place, int place);
 
 /*
- * Apply worker, in each turn of its loop, outside of a transaction.  Reconciles the sequences with
+ * Apply worker, in each iteration of its loop, outside of a transaction.  Reconciles the sequences with
  * this node's share at the worker's start, when the share has changed, and after every commit that
  * defined one.  A locked table is tried again, so the second function shortens the worker's sleep.
  */
-extern void number_shares_follow(void);
-extern long number_shares_timeout_ms(long timeout_ms);
+extern void interleaving_reconcile(void);
+extern long interleaving_timeout_ms(long timeout_ms);
 
-/* Has the current transaction called number_shares_begin() for a sequence, or altered one? */
-extern bool number_shares_are_defined_here(void);
+/* Has the current transaction called interleaving_begin() for a sequence, or altered one? */
+extern bool interleaving_is_defined_here(void);
 
 /* Client backend, before it proposes: raises 40001 if such a transaction used an outdated share. */
-extern void number_shares_check_definitions(void);
+extern void interleaving_check_definitions(void);
 
 /* After a replicated commit has become visible and has sent its invalidations. */
-extern void number_shares_at_commit(void);
-extern void number_shares_at_abort(void);
+extern void interleaving_at_commit(void);
+extern void interleaving_at_abort(void);
 
 /*
  * Other nodes used a joining node's share until its admission, and a physical copy even starts with
@@ -60,58 +60,58 @@ extern void number_shares_at_abort(void);
  * The apply worker begins this phase before the node can commit, and may try to end it in each
  * iteration.
  */
-extern void number_shares_begin_join(void);
-extern void number_shares_end_join(void);
-extern bool number_shares_are_joining(void);
+extern void interleaving_begin_join(void);
+extern void interleaving_end_join(void);
+extern bool interleaving_is_joining(void);
 
 /* Client backend, at COMMIT: raises 40001 if the transaction began before that phase ended. */
-extern void number_shares_check_joined(Oid sequence);
+extern void interleaving_check_joined(Oid sequence);
 
 /*
  * Call the first when a table becomes replicated here or gets new sequences; it returns true if it
  * changed any.  Call the second when the table stops being replicated.  The caller holds a strong
  * lock on the table.
  */
-extern bool number_shares_begin(Oid relid);
-extern void number_shares_end(Oid relid);
+extern bool interleaving_begin(Oid relid);
+extern void interleaving_end(Oid relid);
 
-/* Returns false if number_shares_begin() would change no sequence in the database.  Locks none. */
-extern bool number_shares_may_differ(void);
+/* Returns false if interleaving_begin() would change no sequence in the database.  Locks none. */
+extern bool interleaving_may_differ(void);
 
 /*
  * Moves sequences that were left at another node's value to one of this node's, and restores this
  * node's share in altered definitions.  A client backend calls this before it commits a setval() or
  * ALTER SEQUENCE, and the apply worker after ALTER SEQUENCE.
  */
-extern void number_shares_settle(void);
+extern void interleaving_settle(void);
 
 /* ---- for sequences.c ---- */
 
 /* Is the sequence interleaved? */
-extern bool number_share_is_part(Form_pg_sequence form);
+extern bool sequence_is_interleaved(Form_pg_sequence form);
 
 /* Returns the lowest allowed position of a sequence whose copy on another node is at `value`. */
-extern int64 number_share_least(Form_pg_sequence form, int64 value);
+extern int64 interleaving_lowest_position(Form_pg_sequence form, int64 value);
 
 /* Returns the first value of the share at or after `value`, or `value` itself if none is left. */
-extern int64 number_share_next(Form_pg_sequence form, int64 value);
+extern int64 interleaving_next_value(Form_pg_sequence form, int64 value);
 
 /*
  * Client backend, before commit, for a sequence on which it called nextval().  If the share changed
  * meanwhile, the sequence may be at another node's value, and is advanced to one of this node's.
  * Returns its position.
  */
-extern int64 number_share_keep(Oid sequence, int64 value);
+extern int64 interleaving_realign(Oid sequence, int64 value);
 
 /*
  * Given the sequence's position, returns an upper bound on its values in all rows that this node
  * has seen.
  */
-extern int64 number_share_beyond_all(Oid sequence, int64 value);
+extern int64 interleaving_upper_bound(Oid sequence, int64 value);
 
-extern const SharedArea number_shares_area;
+extern const SharedArea interleaving_area;
 
 /* The node belongs to no cluster, so it has no share. */
-extern void number_shares_forget(void);
+extern void interleaving_forget(void);
 
-#endif							/* QUORUM_NUMBER_SHARES_H */
+#endif							/* QUORUM_INTERLEAVING_H */

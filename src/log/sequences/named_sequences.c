@@ -1,7 +1,7 @@
 /*
  * named_sequences.c
- *	  Encodes and applies moves of sequences by name.  transaction/capture/sequence_commit.c decides which ones
- *	  a transaction needs.
+ *	  Encodes and applies moves of sequences by name.  transaction/capture/effects/sequence_commit.c decides
+ *	  which ones a transaction needs.
  *
  * A sequence outside the replicated schemas may be missing on a node, or its name may stand for
  * something else there.  That must not stop the log, so such a move is ignored.
@@ -23,8 +23,8 @@
 
 #include "base/node/log_format.h"
 #include "base/util/compat.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/named_sequences.h"
-#include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_place.h"
 #include "log/sequences/sequence_reserves.h"
 
@@ -102,7 +102,7 @@ put_for_copy(StringInfo buffer, Oid sequence, bool is_multi_primary)
 	/* With one primary the donor's position is the cluster's, even if the receiver's is higher. */
 	move.is_exact = !is_multi_primary && scope == SEQUENCE_REPLICATED;
 	if (move.to.is_called)
-		move.to.value = number_share_beyond_all(sequence, move.to.value);
+		move.to.value = interleaving_upper_bound(sequence, move.to.value);
 	(void) named_sequence_put_move(buffer, sequence, &move);
 }
 

@@ -17,7 +17,7 @@
 #include "base/catalog/instance.h"
 #include "base/util/internal_query.h"
 #include "base/util/worker_step.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/sequence_place.h"
 #include "log/sequences/sequence_reserves.h"
 #include "log/sequences/sequences.h"
@@ -245,7 +245,7 @@ sequence_reserves_skip(void)
 		if (scope == SEQUENCE_LOCAL || scope == SEQUENCE_OF_LOCAL_TABLE)
 			continue;
 		LockRelationOid(sequence, RowExclusiveLock);
-		if (sequence_definition(sequence, &definition) && !number_share_is_part(&definition))
+		if (sequence_definition(sequence, &definition) && !sequence_is_interleaved(&definition))
 		{
 			(void) sequence_place_change(sequence, skip_reserve, &definition);
 			UnlockRelationOid(sequence, RowExclusiveLock);

@@ -1,7 +1,8 @@
 /*
  * sequence_reserves.h
  *	  What this node's sessions know together about sequences: how far the log has reserved each
- *	  one, and which ones aborted transactions have used.  transaction/capture/sequence_commit.c has the rule.
+ *	  one, and which ones aborted transactions have used.  transaction/capture/effects/sequence_commit.c has
+ *	  the rule.
  *
  * Both are caches of a fixed size.  Losing a reserve is safe: the next commit writes a new one.
  *

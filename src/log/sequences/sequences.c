@@ -3,7 +3,7 @@
  *	  Sequences that feed columns of replicated tables: identity columns and defaults with nextval().
  *
  * Sequences are not transactional, and each node has its own.  A write set that inserts into a table says how far the sequences of its
- * columns are on the node that proposes it; who applies it moves its own ones as far at least, or nearly so where each has numbers of its own (number_shares.h).  So a new
+ * columns are on the node that proposes it; who applies it moves its own ones as far at least, or nearly so where each has numbers of its own (interleaving.h).  So a new
  * leader hands out values that are not in the tables yet, and so does a node whose crash lost the last steps of a sequence.
  *
  * Process: client backend (writer), apply worker (reader).  Must never move a sequence back, except by an exact SequenceMove, nor fail over one that is missing or smaller
@@ -47,7 +47,7 @@
 #include "base/util/relation_cache.h"
 #include "base/util/relcache_callbacks.h"
 #include "log/entries/writeset.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/sequence_place.h"
 #include "log/sequences/sequences.h"
 
@@ -477,9 +477,9 @@ sequences_put(StringInfo buffer, uint64 table_id, Oid relid, bool has_all_rows, 
 			continue;
 		if (!sequence_last_value(sequence, &value))
 			continue;
-		value = number_share_keep(sequence, value);
+		value = interleaving_realign(sequence, value);
 		if (has_all_rows)
-			value = number_share_beyond_all(sequence, value);
+			value = interleaving_upper_bound(sequence, value);
 		put_value(buffer, table_id, table->sequences[i].column, value);
 		count++;
 	}
@@ -507,7 +507,7 @@ sequence_tell_moved(Oid sequence, void (*tell) (const char *operation, Size leng
 		if (table->sequences[i].sequence != sequence)
 			continue;
 		initStringInfo(&operation);
-		put_value(&operation, table_id, table->sequences[i].column, number_share_beyond_all(sequence, value));
+		put_value(&operation, table_id, table->sequences[i].column, interleaving_upper_bound(sequence, value));
 		tell(operation.data, operation.len);
 		pfree(operation.data);
 	}
@@ -526,7 +526,7 @@ sequences_put_values(StringInfo buffer, Oid relid)
 		if (!sequence_last_value(table->sequences[i].sequence, &value))
 			continue;
 		pq_sendint16(buffer, table->sequences[i].column);
-		pq_sendint64(buffer, number_share_beyond_all(table->sequences[i].sequence, value));
+		pq_sendint64(buffer, interleaving_upper_bound(table->sequences[i].sequence, value));
 		count++;
 	}
 	return count;
@@ -575,7 +575,7 @@ own_step_at(int64 goal, int64 from, Form_pg_sequence form)
 static int64
 least_for(int64 value, Form_pg_sequence form)
 {
-	return number_share_is_part(form) ? number_share_least(form, value) : value;
+	return sequence_is_interleaved(form) ? interleaving_lowest_position(form, value) : value;
 }
 
 /* Another node's value, and the definition here. */
@@ -597,7 +597,7 @@ advance_place(SequencePlace *place, void *context)
 
 	if (sequence_is_at_or_past(place->value, least_for(goal->value, form), form->seqincrement) && (place->is_called || place->value != goal->value))
 		return false;
-	place->value = number_share_is_part(form) ? number_share_next(form, goal->value) : own_step_at(goal_ahead(goal->value, form), place->value, form);
+	place->value = sequence_is_interleaved(form) ? interleaving_next_value(form, goal->value) : own_step_at(goal_ahead(goal->value, form), place->value, form);
 	place->is_called = true;
 	return true;
 }
@@ -701,8 +701,8 @@ move_place(SequencePlace *place, void *context)
 	to.value = Max(form->seqmin, Min(form->seqmax, to.value));
 	if (move->is_multi_primary && !move->is_exact && to.is_called)
 		return advance_place(place, &(Goal) {form, to.value});
-	if (number_share_is_part(form))
-		to.value = number_share_next(form, to.value);
+	if (sequence_is_interleaved(form))
+		to.value = interleaving_next_value(form, to.value);
 	else if (move->is_multi_primary)
 		to.value = own_step_at(to.value, place->value, form);
 	if (!move->is_exact && is_as_far(place, &to, form->seqincrement))

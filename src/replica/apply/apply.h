@@ -21,7 +21,7 @@ extern PGDLLEXPORT void quorum_lock_watcher_main(Datum argument);
 /* ---- batch.c and apply_worker.c, for those that perform ahead of it ---- */
 
 /* All changes that the reader has, of the entry at that index (0: it is not known yet). */
-extern void apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin);
+extern void apply_all_changes(WriteSetReader *changes, uint64 index, uint32 origin);
 
 /* Conditions that pass by themselves, or when somebody makes room; never the entry's own fault. */
 extern bool apply_error_is_retryable(int sqlerrcode);

@@ -10,12 +10,12 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/worker_cleanup.h"
-#include "ipc/service_changes.h"
+#include "ipc/services/service_changes.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/apply_process.h"
-#include "replica/apply/lock_checks.h"
+#include "replica/apply/locks/lock_checks.h"
 #include "tables/apply_internal.h"
 
 #define DEADLOCK_BEHIND_GRACE_MS 1000
@@ -54,7 +54,7 @@ apply_process_start(void)
 	{
 		/* The server has connected it, and given it the settings of the worker that started it. */
 		lock_checks_init_without_waits();
-		owner_rights_watch_process();
+		owner_privileges_watch_process();
 	}
 	else
 	{

@@ -21,7 +21,7 @@ extern void apply_process_start(void);
  */
 extern void apply_process_clean_up(MemoryContext context);
 
-/* These two are for the processes that have the turn: the apply worker and the database workers. */
+/* These two are for the processes that apply the log in order: the apply worker and the database workers. */
 
 /* Sets deadlock_timeout.  Call again when the configuration has been reloaded. */
 extern void apply_let_lock_watcher_come_first(void);

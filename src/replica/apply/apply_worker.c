@@ -52,37 +52,37 @@
 #include "base/node/workers.h"
 #include "base/util/attempt.h"
 #include "base/util/monotonic_clock.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
 #include "cdc/slots/slot_requests.h"
-#include "ipc/clone_wait.h"
-#include "ipc/node_problems.h"
-#include "ipc/pinned_table.h"
-#include "ipc/position.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/resync_state.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/pinned_table.h"
+#include "ipc/apply/resync_state.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/clone_wait.h"
+#include "ipc/status/node_problems.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/entry_database.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/marked_commits.h"
-#include "log/sequences/number_shares.h"
-#include "replica/apply/ahead.h"
+#include "log/sequences/interleaving.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
 #include "replica/apply/batch.h"
-#include "replica/apply/confirm_request.h"
-#include "replica/apply/key_compression.h"
-#include "replica/apply/lock_checks.h"
-#include "replica/apply/parallel_apply.h"
-#include "replica/apply/public_error.h"
-#include "replica/apply/rounds.h"
-#include "replica/apply/skipped_entry.h"
-#include "replica/apply/unlogged_tables.h"
+#include "replica/apply/confirm/confirm_request.h"
+#include "replica/apply/databases/rounds.h"
+#include "replica/apply/databases/unlogged_tables.h"
+#include "replica/apply/errors/key_compression.h"
+#include "replica/apply/errors/public_error.h"
+#include "replica/apply/errors/skipped_entry.h"
+#include "replica/apply/locks/lock_checks.h"
+#include "replica/apply/parallel/parallel_apply.h"
+#include "replica/apply/streaming/streaming_apply.h"
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
@@ -90,7 +90,7 @@
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
 #include "tables/own_indexes.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/effects/xid_floor.h"
 
 #define READY_POLL_MS 1000
 #define LONGEST_SLEEP_MS 1000	/* not all that go_on() follows sets the latch */
@@ -220,7 +220,7 @@ fill_batch(uint64 first_index, uint64 chosen_index)
 		else if (confirm_request_is_due(&item, &request))
 			break;				/* a dry run needs a transaction of its own */
 		else if (!state.is_witness)
-			ahead_note_piece(&item);
+			streaming_note_chunk(&item);
 		batch.first_index = first_index;
 		batch.last_index = index;
 		if (is_last)
@@ -256,7 +256,7 @@ perform_batch(uint64 first_index, uint64 chosen_index)
 	batch_begin(&batch, first_index, chosen_index - first_index + 1, may_be_round(first_index));
 	fill_batch(first_index, chosen_index);
 	batch_commit(&batch, batch.last_index - first_index + 1);
-	ahead_wake();
+	streaming_wake();
 	(void) pgstat_report_stat(false);
 }
 
@@ -290,7 +290,7 @@ record_position(void)
 	int			place = 0;
 	uint64		index = turn_take_record();
 
-	if (index == 0 || ahead_next_in_turn(&place) != 0)
+	if (index == 0 || streaming_next_with_final_entry(&place) != 0)
 		return;
 	StartTransactionCommand();
 	position_record(index);
@@ -321,12 +321,12 @@ apply_next(void)
 		if (confirm_request_is_due(&item, &request))
 			confirm_request_serve(&item, &request);
 		else if (!state.is_witness)
-			ahead_note_piece(&item);
+			streaming_note_chunk(&item);
 		turn_pass(index);
-		ahead_wake();
+		streaming_wake();
 		return true;
 	}
-	if (!state.is_witness && ahead_finish(&item))
+	if (!state.is_witness && streaming_finish(&item))
 	{
 		round_note_streamed(&item);
 		return true;
@@ -449,7 +449,7 @@ resync(void)
 	}
 	note_success(true);
 	resync_report_success();
-	ahead_wake();
+	streaming_wake();
 	shmem_wake_apply();			/* the log leads on from another index */
 	return true;
 }
@@ -521,7 +521,7 @@ go_on(void)
 
 	/* Not only entries wait for locks, and whoever holds one may be waiting for this worker. */
 	lock_checks_start();
-	database_turn_reclaim();
+	database_task_reclaim();
 	if (stop_if_damaged())
 		return false;
 	lineage_record();
@@ -533,10 +533,10 @@ go_on(void)
 		return copy_tables();
 	if (resync_is_due() || instance_copy_is_pending())
 		return resync();
-	number_shares_follow();
+	interleaving_reconcile();
 	if (turn_applied_index() >= state.admission_index)
-		number_shares_end_join();
-	ahead_start_queued();
+		interleaving_end_join();
+	streaming_start_queued();
 	rounds_yield_to_index_builder();
 	index_builder_try_again();
 	record_position();
@@ -599,7 +599,7 @@ try_to_go_on(void)
 			handle_error(error, first_index, lent, round_end);
 		memset(&batch, 0, sizeof(batch));
 		apply_note_entry(0, 0);
-		owner_rights_forget_failed_function();
+		owner_privileges_forget_failed_function();
 		QueryCancelPending = false;
 		RESUME_INTERRUPTS();
 		progressed = !state.failed && state.retry_delay_ms == 0;	/* a batch is taken apart at once */
@@ -730,7 +730,7 @@ find_position(void)
 	CommitTransactionCommand();
 	survey_databases(index);
 	if (index < state.admission_index)
-		number_shares_begin_join();
+		interleaving_begin_join();
 	turn_set_applied(index);
 	ereport(LOG, (errmsg("applying the log after index %llu", (unsigned long long) index)));
 }
@@ -763,8 +763,8 @@ wait_timeout_ms(void)
 		return RETRY_FIRST_MS;
 	if (state.retry_delay_ms > 0)
 		return Max(0, -ms_since(state.retry_at)) + 1;
-	if (ahead_has_queue())
-		return AHEAD_QUEUE_POLL_MS;
+	if (streaming_has_queue())
+		return STREAMING_QUEUE_POLL_MS;
 	if (xid_floor_timeout_ms() >= 0)
 		return subscriptions_timeout_ms(xid_floor_timeout_ms());
 	return subscriptions_timeout_ms(index_builder_lacks_worker() ? INDEX_BUILDER_RESTART_MS : LONGEST_SLEEP_MS);
@@ -798,7 +798,7 @@ apply_loop(void)
 		if (is_time_to_apply() && try_to_go_on())
 			continue;
 		lock_checks_stop();
-		timeout_ms = worker_report_statistics(number_shares_timeout_ms(wait_timeout_ms()));
+		timeout_ms = worker_report_statistics(interleaving_timeout_ms(wait_timeout_ms()));
 		pgstat_report_activity(STATE_IDLE, NULL);
 		lock_checks_mute(true);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
@@ -821,7 +821,7 @@ quorum_apply_worker_main(Datum argument)
 	BecomeLockGroupLeader();	/* of sessions that lock tables for another node's statement, which this worker is to run in spite of them (schema/locks/held_tables.c) */
 	publish_worker(MyLatch, MyProcPid);
 	state.loop_context = AllocSetContextCreate(TopMemoryContext, "quorum apply loop", ALLOCSET_DEFAULT_SIZES);
-	instance_copy_init(rounds_lend_for_copy);
+	instance_copy_init(rounds_run_copy_task);
 	set_failed(instance_copy_is_pending()); /* such a node must not become the leader */
 	show_error(NULL);			/* an earlier worker's; this one reports it again if it recurs */
 	check_job_reset();

@@ -2,7 +2,7 @@
  * batch.c
  *	  Applies entries in a local transaction, and commits it with the position row; see batch.h.
  *
- * Process: the apply worker and the database workers.  Streaming workers use apply_perform_changes().
+ * Process: the apply worker and the database workers.  Streaming workers use apply_all_changes().
  *
  * Locks: those of the changes, until the commit.
  */
@@ -15,16 +15,16 @@
 #include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/worker_step.h"
-#include "ipc/flow_control.h"
-#include "ipc/position.h"
-#include "ipc/service_changes.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/positions/position.h"
+#include "ipc/services/service_changes.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
 #include "replica/apply/batch.h"
+#include "replica/apply/chunk_reader.h"
+#include "replica/apply/databases/unlogged_tables.h"
 #include "replica/apply/operations.h"
-#include "replica/apply/parallel_apply.h"
-#include "replica/apply/piece_reader.h"
-#include "replica/apply/unlogged_tables.h"
+#include "replica/apply/parallel/parallel_apply.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
@@ -36,7 +36,7 @@ static MemoryContext entry_context = NULL;	/* reset after each entry */
 /* ---- one entry ---- */
 
 static void
-perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
+apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index, uint32 origin, bool is_origin)
 {
 	const Operation op = {reader, operation, table_id, index, origin, origin == QuorumShmem->identity.node_id, is_origin};
 
@@ -45,7 +45,7 @@ perform(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, ui
 
 /* A table that begins to be replicated is made from them on the node where it comes from, too: nobody has kept others from writing to it since its session died. */
 void
-apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin)
+apply_all_changes(WriteSetReader *changes, uint64 index, uint32 origin)
 {
 	pg_atomic_fetch_add_u64(&QuorumShmem->apply_steps, 1);
 	while (changes->data.cursor < changes->data.len)
@@ -55,33 +55,33 @@ apply_perform_changes(WriteSetReader *changes, uint64 index, uint32 origin)
 
 		CHECK_FOR_INTERRUPTS();
 		(void) writeset_read_operation(changes, &operation, &table_id);
-		perform(changes, operation, table_id, index, origin,
-				operation == WRITESET_TABLE_FORGET && origin == QuorumShmem->identity.node_id);
+		apply_operation(changes, operation, table_id, index, origin,
+						operation == WRITESET_TABLE_FORGET && origin == QuorumShmem->identity.node_id);
 	}
 }
 
 /* A large transaction's. */
 static void
-perform_pieces(const WriteSetHeader *header, uint64 index, uint32 origin)
+apply_chunks(const WriteSetHeader *header, uint64 index, uint32 origin)
 {
-	PieceReader pieces;
+	ChunkReader chunks;
 	WriteSetReader changes;
 
-	piece_reader_begin(&pieces, header);
-	while (piece_reader_next(&pieces, &changes))
-		apply_perform_changes(&changes, index, origin);
+	chunk_reader_begin(&chunks, header);
+	while (chunk_reader_next(&chunks, &changes))
+		apply_all_changes(&changes, index, origin);
 }
 
 /* See batch_apply_entry(). */
 static bool
-perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
+apply_entry(const Batch *batch, const LogItem *item, bool *is_last)
 {
 	uint64		index = item->index;
 	MemoryContext old_context = MemoryContextSwitchTo(entry_context);
 	WriteSetReader reader;
 	WriteSetOperation operation;
 	uint64		table_id;
-	bool		performed = true;
+	bool		is_applied = true;
 
 	apply_note_entry(index, item->origin);
 	*is_last = false;
@@ -93,23 +93,23 @@ perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
 	if (reader.header.piece_count > 0)
 	{
 		*is_last = true;
-		performed = batch->applied_entries == 0;
-		if (performed)
+		is_applied = batch->applied_entries == 0;
+		if (is_applied)
 		{
 			parallel_apply_stop();
-			perform_pieces(&reader.header, index, item->origin);
+			apply_chunks(&reader.header, index, item->origin);
 		}
 	}
-	while (performed && writeset_read_operation(&reader, &operation, &table_id))
+	while (is_applied && writeset_read_operation(&reader, &operation, &table_id))
 	{
 		int			start = reader.data.cursor;
 
 		CHECK_FOR_INTERRUPTS();
 		if (operation_has(operation, OPERATION_CONTROL) && reader.changes_read == 1 && batch->applied_entries > 0)
-			performed = false;
+			is_applied = false;
 		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
 		{
-			perform(&reader, operation, table_id, index, item->origin, item->origin == QuorumShmem->identity.node_id);
+			apply_operation(&reader, operation, table_id, index, item->origin, item->origin == QuorumShmem->identity.node_id);
 			flow_control_count_work(reader.data.cursor - start);
 		}
 		*is_last |= operation_has(operation, OPERATION_ENDS_BATCH);
@@ -117,7 +117,7 @@ perform_entry(const Batch *batch, const LogItem *item, bool *is_last)
 	row_apply_flush();
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(entry_context);
-	return performed;
+	return is_applied;
 }
 
 /* ---- the transaction ---- */
@@ -141,7 +141,7 @@ batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
 {
 	SearchEffort effort;
 
-	if (!perform_entry(batch, item, is_last))
+	if (!apply_entry(batch, item, is_last))
 		return false;
 	parallel_apply_end_entry(item->index);
 	batch->applied_entries++;

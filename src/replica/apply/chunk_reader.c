@@ -1,6 +1,6 @@
 /*
- * piece_reader.c
- *	  Reads the changes of a large transaction from its chunks.  See piece_reader.h.
+ * chunk_reader.c
+ *	  Reads the changes of a large transaction from its chunks.  See chunk_reader.h.
  *
  * Keeps at most one chunk and one change in memory, plus eight bytes for each chunk.  Must never
  * trust the bytes, which come from a peer.
@@ -11,8 +11,8 @@
 #include "port/pg_bswap.h"
 #include "utils/memutils.h"
 
-#include "log/entries/piece.h"
-#include "replica/apply/piece_reader.h"
+#include "log/entries/chunk.h"
+#include "replica/apply/chunk_reader.h"
 
 /* ---- the stream ---- */
 
@@ -25,15 +25,15 @@ change_stream_begin(ChangeStream *stream)
 
 /* Appends a chunk, after discarding the bytes that have been consumed. */
 void
-change_stream_put(ChangeStream *stream, const char *piece, uint32 length)
+change_stream_put(ChangeStream *stream, const char *chunk, uint32 length)
 {
 	StringInfo	bytes = &stream->bytes;
-	Size		offset = piece_stream_offset(piece[0] == PIECE_TAGGED_MARK);
+	Size		offset = chunk_stream_offset(chunk[0] == CHUNK_TAGGED_MARK);
 
 	bytes->len -= bytes->cursor;
 	memmove(bytes->data, bytes->data + bytes->cursor, bytes->len);
 	bytes->cursor = 0;
-	appendBinaryStringInfo(bytes, piece + offset, (int) (length - offset));
+	appendBinaryStringInfo(bytes, chunk + offset, (int) (length - offset));
 }
 
 /* Gets the length of the change at that offset.  Returns false if the change is incomplete. */
@@ -110,71 +110,71 @@ change_stream_put_back(ChangeStream *stream, const WriteSetReader *changes)
 /* ---- the chunks of an entry ---- */
 
 bool
-piece_read_head(const LogItem *item, uint64 group, PieceHead *head)
+chunk_read_head(const LogItem *item, uint64 group, ChunkHead *head)
 {
-	char		bytes[PIECE_HEAD_BYTES];
+	char		bytes[CHUNK_HEAD_BYTES];
 
 	if (item->verdict != LOG_VERDICT_PIECE || item->length < sizeof(bytes))
 		return false;
 	chosen_log_read_head(item, bytes, sizeof(bytes));
-	return piece_peek(bytes, sizeof(bytes), head) && head->group == group;
+	return chunk_peek(bytes, sizeof(bytes), head) && head->group == group;
 }
 
 static void
-check_piece(const PieceReader *reader, uint32 number, const LogItem *item, PieceHead *head)
+check_chunk(const ChunkReader *reader, uint32 number, const LogItem *item, ChunkHead *head)
 {
-	if (!piece_read_head(item, reader->group, head) || head->kind != PIECE_DATA || head->number != number)
+	if (!chunk_read_head(item, reader->group, head) || head->kind != CHUNK_DATA || head->number != number)
 		writeset_malformed("it refers to a chunk of another transaction");
 }
 
-/* Walks backwards: each chunk has the log index of the one PIECES_SIDE_BY_SIDE before it. */
+/* Walks backwards: each chunk has the log index of the one CHUNKS_IN_FLIGHT before it. */
 static void
-find_pieces(PieceReader *reader, const WriteSetHeader *header)
+find_chunks(ChunkReader *reader, const WriteSetHeader *header)
 {
-	for (uint32 i = 0; i < reader->piece_count; i++)
+	for (uint32 i = 0; i < reader->chunk_count; i++)
 	{
-		uint32		number = reader->piece_count - 1 - i;
+		uint32		number = reader->chunk_count - 1 - i;
 		LogItem		item;
-		PieceHead	head;
+		ChunkHead	head;
 
-		if (i < PIECES_SIDE_BY_SIDE)
+		if (i < CHUNKS_IN_FLIGHT)
 			reader->indexes[number] = header->newest_pieces[i];
 		CHECK_FOR_INTERRUPTS();
 		chosen_log_read_item(reader->indexes[number], &item);
-		check_piece(reader, number, &item, &head);
-		if (number >= PIECES_SIDE_BY_SIDE)
-			reader->indexes[number - PIECES_SIDE_BY_SIDE] = head.earlier_index;
+		check_chunk(reader, number, &item, &head);
+		if (number >= CHUNKS_IN_FLIGHT)
+			reader->indexes[number - CHUNKS_IN_FLIGHT] = head.earlier_index;
 	}
 }
 
 void
-piece_reader_begin(PieceReader *reader, const WriteSetHeader *header)
+chunk_reader_begin(ChunkReader *reader, const WriteSetHeader *header)
 {
 	memset(reader, 0, sizeof(*reader));
 	reader->group = header->piece_group;
-	reader->piece_count = header->piece_count;
+	reader->chunk_count = header->piece_count;
 	reader->indexes = palloc_extended((Size) header->piece_count * sizeof(uint64), MCXT_ALLOC_HUGE);
 	reader->context = AllocSetContextCreate(CurrentMemoryContext, "quorum piece", ALLOCSET_DEFAULT_SIZES);
-	find_pieces(reader, header);
+	find_chunks(reader, header);
 	change_stream_begin(&reader->stream);
 }
 
 bool
-piece_reader_next(PieceReader *reader, WriteSetReader *changes)
+chunk_reader_next(ChunkReader *reader, WriteSetReader *changes)
 {
 	while (!change_stream_take(&reader->stream, changes))
 	{
 		MemoryContext old_context;
 		LogItem		item;
 
-		if (reader->pieces_read == reader->piece_count)
+		if (reader->chunks_read == reader->chunk_count)
 		{
 			if (reader->stream.is_ended)
 				return false;
 			reader->stream.is_ended = true;
 			continue;
 		}
-		chosen_log_read_item(reader->indexes[reader->pieces_read++], &item);
+		chosen_log_read_item(reader->indexes[reader->chunks_read++], &item);
 		old_context = MemoryContextSwitchTo(reader->context);
 		change_stream_put(&reader->stream, chosen_log_read_payload(&item), item.length);
 		MemoryContextSwitchTo(old_context);

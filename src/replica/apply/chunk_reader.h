@@ -1,17 +1,17 @@
 /*
- * piece_reader.h
+ * chunk_reader.h
  *	  Reads the changes of a large transaction from its chunks in the chosen log.  Runs in the apply
  *	  worker and its helper processes.
  */
-#ifndef QUORUM_PIECE_READER_H
-#define QUORUM_PIECE_READER_H
+#ifndef QUORUM_CHUNK_READER_H
+#define QUORUM_CHUNK_READER_H
 
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
 
 #include "log/entries/chosen_log.h"
-#include "log/entries/piece.h"
+#include "log/entries/chunk.h"
 #include "log/entries/writeset.h"
 
 /* Reassembles a transaction's stream from its chunks, and splits it into changes. */
@@ -22,7 +22,7 @@ typedef struct ChangeStream
 } ChangeStream;
 
 extern void change_stream_begin(ChangeStream *stream);	/* in the current memory context */
-extern void change_stream_put(ChangeStream *stream, const char *piece, uint32 length);
+extern void change_stream_put(ChangeStream *stream, const char *chunk, uint32 length);
 
 /*
  * Points the reader at the next change, or at several that belong together.  They must be read
@@ -34,22 +34,22 @@ extern bool change_stream_take(ChangeStream *stream, WriteSetReader *changes);
 extern void change_stream_put_back(ChangeStream *stream, const WriteSetReader *changes);
 
 /* Reads the head of a chunk.  Returns false if the entry is not a chunk of that group. */
-extern bool piece_read_head(const LogItem *item, uint64 group, PieceHead *head);
+extern bool chunk_read_head(const LogItem *item, uint64 group, ChunkHead *head);
 
 /* Reads all chunks of a final entry in order. */
-typedef struct PieceReader
+typedef struct ChunkReader
 {
 	uint64		group;
-	uint32		piece_count;
-	uint32		pieces_read;
+	uint32		chunk_count;
+	uint32		chunks_read;
 	uint64	   *indexes;		/* log indexes of the chunks */
 	ChangeStream stream;
 	MemoryContext context;		/* for the chunk being read */
-} PieceReader;
+} ChunkReader;
 
-extern void piece_reader_begin(PieceReader *reader, const WriteSetHeader *header);
+extern void chunk_reader_begin(ChunkReader *reader, const WriteSetHeader *header);
 
 /* Like change_stream_take(), but false only at the end. */
-extern bool piece_reader_next(PieceReader *reader, WriteSetReader *changes);
+extern bool chunk_reader_next(ChunkReader *reader, WriteSetReader *changes);
 
-#endif							/* QUORUM_PIECE_READER_H */
+#endif							/* QUORUM_CHUNK_READER_H */

@@ -12,7 +12,7 @@
 #include "tcop/tcopprot.h"
 
 #include "replica/apply/apply_process.h"
-#include "replica/apply/lock_checks.h"
+#include "replica/apply/locks/lock_checks.h"
 #include "replica/resync/snapshot.h"
 
 PGDLLEXPORT void quorum_copy_worker_main(Datum argument);

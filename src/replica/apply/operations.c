@@ -27,7 +27,7 @@
 #include "tables/apply_internal.h"
 #include "tables/large_object_apply.h"
 #include "tables/reindex_queue.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/effects/xid_floor.h"
 
 /* ---- applying ---- */
 

@@ -35,7 +35,7 @@
 #include "base/util/conninfo.h"
 #include "base/util/libraries.h"
 #include "base/util/run_sql.h"
-#include "ipc/config_digest.h"
+#include "ipc/status/config_digest.h"
 #include "replica/config/next_start.h"
 #include "replica/config/stored_config.h"
 

@@ -377,7 +377,7 @@ login_rules_are_being_edited(void)
 	return stat(HbaFileName, &status) == 0 && llabs((long long) (time(NULL) - status.st_mtime)) < QUIET_SECONDS;
 }
 
-/* The server may be unable to assign the group.  That matters only if it has more rights than others. */
+/* The server may be unable to assign the group.  That matters only if it has more privileges than others. */
 static void
 copy_permissions(const char *path, const struct stat *from)
 {

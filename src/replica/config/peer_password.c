@@ -2,7 +2,7 @@
  * peer_password.c
  *	  Lets a node that has missed a change of the peer password take it from its own password file.
  *
- * The change travels over the links that it protects, so such a node refuses the links that would
+ * The change is replicated over the links that it protects, so such a node refuses the links that would
  * bring it.  Its own links still work, but they must not carry the log back: whoever listens at a
  * member's address has not authenticated.  So the node gives its peer role the password that its
  * password file has for its own address, if
@@ -32,8 +32,8 @@
 #include "base/util/file_bytes.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/known_nodes.h"
-#include "replica/verify/peer_password.h"
+#include "ipc/status/known_nodes.h"
+#include "replica/config/peer_password.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/link_trial.h"
 

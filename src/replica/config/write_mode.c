@@ -15,19 +15,19 @@
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
-#include "ipc/office.h"
-#include "replica/verify/write_mode.h"
+#include "ipc/proposals/leader_term.h"
+#include "replica/config/write_mode.h"
 
 void
 write_mode_record(void)
 {
-	static uint32 recorded = OFFICE_WRITES_UNKNOWN;
+	static uint32 recorded = LEADER_TERM_WRITES_UNKNOWN;
 	static uint64 recorded_generation = 0;
 	uint64		generation = pg_atomic_read_u64(&QuorumShmem->identity_generation);
-	uint32		writes = pg_atomic_read_u32(&OfficeShmem->writes);
+	uint32		writes = pg_atomic_read_u32(&LeaderTermShmem->writes);
 	const char *name = writes == WRITES_LEADER ? "leader" : "any";
 
-	if (writes == OFFICE_WRITES_UNKNOWN || (writes == recorded && generation == recorded_generation))
+	if (writes == LEADER_TERM_WRITES_UNKNOWN || (writes == recorded && generation == recorded_generation))
 		return;
 	former_member_forget_if_member();
 	StartTransactionCommand();

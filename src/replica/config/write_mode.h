@@ -4,7 +4,7 @@
  *
  * The mode is part of the cluster's configuration, which a backup leaves out with the journal.  The
  * table lets quorum.create_cluster_from_backup() restore it, and tells a node that cannot start
- * whether to look like a standby (transaction/sessions/passed_over.h).
+ * whether to look like a standby (transaction/sessions/report_standby.h).
  */
 #ifndef QUORUM_WRITE_MODE_H
 #define QUORUM_WRITE_MODE_H

@@ -9,8 +9,8 @@
 
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
-#include "ipc/node_problems.h"
-#include "replica/verify/archive_check.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/archive_check.h"
 
 /* It holds a node's name, so that it means nothing in a clone.  See quorumctl/settings.py. */
 #define STOPPED_SETTING "quorumctl.archiving_stopped"

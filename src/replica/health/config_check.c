@@ -1,7 +1,7 @@
 /*
  * config_check.c
- *	  Finds the problems in this node's configuration files and packages (ipc/node_problems.h), and
- *	  computes the digest that is compared with the leader's (ipc/config_digest.h).
+ *	  Finds the problems in this node's configuration files and packages (ipc/status/node_problems.h),
+ *	  and computes the digest that is compared with the leader's (ipc/status/config_digest.h).
  *
  * A problem's detail names settings and lines, never values: those can be secrets.
  *
@@ -24,15 +24,15 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/config_digest.h"
-#include "ipc/node_problems.h"
+#include "ipc/status/config_digest.h"
+#include "ipc/status/node_problems.h"
 #include "log/markers/markers.h"
 #include "replica/config/member_settings.h"
 #include "replica/config/next_start.h"
-#include "replica/verify/archive_check.h"
-#include "replica/verify/config_check.h"
-#include "replica/verify/config_meaning.h"
-#include "replica/verify/findings.h"
+#include "replica/health/archive_check.h"
+#include "replica/health/config_check.h"
+#include "replica/health/config_meaning.h"
+#include "replica/health/findings.h"
 
 #define STEP_TIMEOUT_MS 2000
 

@@ -1,6 +1,6 @@
 /*
  * config_meaning.h
- *	  Fills in the ConfigMeaning of this node's digest (ipc/config_digest.h).
+ *	  Fills in the ConfigMeaning of this node's digest (ipc/status/config_digest.h).
  *
  * Process: the check worker, inside a transaction.  Locks: ACCESS SHARE on system catalogs.
  */
@@ -9,7 +9,7 @@
 
 #include "postgres.h"
 
-#include "ipc/config_digest.h"
+#include "ipc/status/config_digest.h"
 
 /* Reads the files, so call it only just after a reload.  See settings_digest.c. */
 extern void settings_digest_fill(ConfigMeaning *meaning);

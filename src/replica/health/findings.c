@@ -13,8 +13,8 @@
 #include "base/catalog/own_database.h"
 #include "base/catalog/state_damage.h"
 #include "base/node/config.h"
-#include "ipc/node_problems.h"
-#include "replica/verify/findings.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/findings.h"
 
 typedef struct Elsewhere
 {

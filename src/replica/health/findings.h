@@ -1,6 +1,7 @@
 /*
  * findings.h
- *	  Turns what is found in each replicated database into the node's problems (ipc/node_problems.h).
+ *	  Turns what is found in each replicated database into the node's problems
+ *	  (ipc/status/node_problems.h).
  */
 #ifndef QUORUM_FINDINGS_H
 #define QUORUM_FINDINGS_H

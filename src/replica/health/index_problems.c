@@ -26,13 +26,13 @@
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/node_problems.h"
-#include "ipc/turn.h"
-#include "replica/verify/findings.h"
-#include "replica/verify/index_problems.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/findings.h"
+#include "replica/health/index_problems.h"
 #include "tables/index_damage.h"
 #include "tables/index_notes.h"
-#include "tables/namesakes.h"
+#include "tables/name_conflicts.h"
 
 /* Lists of OIDs. */
 typedef struct Findings
@@ -128,16 +128,17 @@ report(Finding kind, const List *indexes)
 }
 
 /*
- * The indexes that this node has given up.  Forgets those that are valid again or gone.  A transaction
- * that gives up a valid or new index locks it exclusively, so its note stays until it has ended.
+ * The indexes that this node has invalidated.  Forgets those that are valid again or gone.  A
+ * transaction that invalidates a valid or new index locks it exclusively, so its note stays until it
+ * has ended.
  */
 static List *
-given_up_here(void)
+invalidated_here(void)
 {
 	List	   *indexes = NIL;
 	ListCell   *cell;
 
-	foreach(cell, index_notes(NOTE_GIVEN_UP))
+	foreach(cell, index_notes(NOTE_INVALIDATED))
 	{
 		const IndexNote *note = lfirst(cell);
 		IndexState	state;
@@ -159,7 +160,7 @@ index_problems_find(void)
 	Findings	findings = {0};
 	List	   *unbuilt = NIL;
 	List	   *failed = NIL;
-	List	   *given_up = given_up_here();
+	List	   *invalidated = invalidated_here();
 	ListCell   *cell;
 
 	scan_indexes(&findings);
@@ -176,11 +177,11 @@ index_problems_find(void)
 		else if (list_member_oid(was_unbuilt, index))
 			state = INDEX_UNBUILT;	/* REINDEX has locked it, and has not finished */
 		else
-			state = list_member_oid(was_failed, index) ? INDEX_GIVEN_UP : INDEX_MISSING;
+			state = list_member_oid(was_failed, index) ? INDEX_INVALIDATED : INDEX_MISSING;
 		if (state == INDEX_UNBUILT)
 			unbuilt = lappend_oid(unbuilt, index);
-		else if (state == INDEX_GIVEN_UP ||
-				 (state == INDEX_MAYBE_FAILED && list_member_oid(given_up, index)))
+		else if (state == INDEX_INVALIDATED ||
+				 (state == INDEX_MAYBE_FAILED && list_member_oid(invalidated, index)))
 			failed = lappend_oid(failed, index);
 	}
 
@@ -216,6 +217,6 @@ index_problems_look(void)
 	}
 	worker_begin_transaction();
 	index_problems_find();
-	node_problem_set_or_clear(PROBLEM_TABLE_SET_ASIDE, namesakes_describe());
+	node_problem_set_or_clear(PROBLEM_TABLE_SET_ASIDE, name_conflicts_describe());
 	worker_commit_transaction();
 }

@@ -25,9 +25,9 @@
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/worker_step.h"
-#include "ipc/node_problems.h"
-#include "replica/verify/link_expiry.h"
-#include "replica/verify/link_problems.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/link_expiry.h"
+#include "replica/health/link_problems.h"
 #include "transaction/remote/leader_request.h"
 
 #define NOTICE_US (7 * USECS_PER_DAY)

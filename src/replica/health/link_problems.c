@@ -16,9 +16,9 @@
 #include "base/node/check_job.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_problems.h"
-#include "replica/verify/link_problems.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/link_problems.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/link_trial.h"
 

@@ -36,9 +36,9 @@
 #include "base/util/relation_name.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/node_problems.h"
-#include "ipc/turn.h"
-#include "replica/verify/orphans.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/orphans.h"
 
 #define ROWS_PER_LOOK 200
 #define REPEAT_MS 2000

@@ -19,7 +19,7 @@
 
 #include "base/util/file_bytes.h"
 #include "base/util/run_sql.h"
-#include "replica/verify/config_meaning.h"
+#include "replica/health/config_meaning.h"
 
 #define MAX_RULES 1000			/* all pairs are compared, every ten seconds */
 #define ADDRESS_BYTES 16

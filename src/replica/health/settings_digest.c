@@ -14,7 +14,7 @@
 #include "replica/config/next_start.h"
 #include "replica/config/setting_meaning.h"
 #include "replica/config/stored_config.h"
-#include "replica/verify/config_meaning.h"
+#include "replica/health/config_meaning.h"
 
 /* ConfigItems, of which the last for a name counts.  The value NULL stands for the default. */
 static List *

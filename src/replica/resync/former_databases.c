@@ -12,14 +12,14 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/former_member.h"
-#include "ipc/rows_to_keep.h"
+#include "ipc/apply/rows_to_keep.h"
 #include "replica/resync/former_databases.h"
 #include "schema/common/schema_tables.h"
 #include "schema/databases/database_extension.h"
 #include "schema/databases/database_job.h"
 #include "schema/databases/database_stage.h"
 
-#define SLOT_PATIENCE_MS 5000
+#define SLOT_TIMEOUT_MS 5000
 
 static void
 take_back(void *argument)
@@ -31,7 +31,7 @@ take_back(void *argument)
 	{
 		const ErrorData *error = database_job_run(&(DatabaseJob) {.database = database->oid,
 												  .function = database_extension_remove,
-												  .slot_patience_ms = SLOT_PATIENCE_MS});
+												  .slot_timeout_ms = SLOT_TIMEOUT_MS});
 
 		if (error != NULL)
 			ereport(ERROR,

@@ -31,7 +31,7 @@
 
 static bool is_pending = false;
 static bool may_drop_local_objects = false;
-static LendOutcome (*lend_turn) (void) = NULL;
+static TaskOutcome (*try_to_delegate) (void) = NULL;
 
 /* ---- the donor's list ---- */
 
@@ -207,8 +207,8 @@ find_database(uint32 tag)
 static const DatabaseTask *
 try_database(const SnapshotReceiver *receiver, const DatabaseRecord *database, bool is_trial)
 {
-	DatabaseTask *task = database_turn_new_task(TASK_COPY, find_database(database->tag), database->name);
-	LendOutcome outcome;
+	DatabaseTask *task = database_task_new(TASK_COPY, find_database(database->tag), database->name);
+	TaskOutcome outcome;
 
 	task->copy = (CopyOrder) {
 		.snapshot_handle = receiver->instance->snapshot_handle,
@@ -219,13 +219,13 @@ try_database(const SnapshotReceiver *receiver, const DatabaseRecord *database, b
 	strlcpy(task->copy.donor_name, receiver->donor->node_name, sizeof(task->copy.donor_name));
 	strlcpy(task->copy.conninfo, receiver->donor->conninfo, sizeof(task->copy.conninfo));
 	strlcpy(task->copy.database, database->name, sizeof(task->copy.database));
-	outcome = lend_turn();
-	if (outcome == LEND_NO_SLOT)
+	outcome = try_to_delegate();
+	if (outcome == TASK_NO_SLOT)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("no background worker is free to copy database \"%s\"", database->name),
 				 errhint("Raise max_worker_processes, and restart the server.")));
-	if (outcome != LEND_RETURNED)
+	if (outcome != TASK_FINISHED)
 		ereport(ERROR,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("the worker that copies database \"%s\" has exited", database->name),
@@ -354,9 +354,9 @@ instance_copy_may_drop_local_objects(void)
 }
 
 void
-instance_copy_init(LendOutcome (*lend) (void))
+instance_copy_init(TaskOutcome (*delegate) (void))
 {
-	lend_turn = lend;
+	try_to_delegate = delegate;
 	worker_begin_transaction();
 	is_pending = instance_copy_is_unfinished();
 	may_drop_local_objects = is_pending && instance_mark_allows_drops();

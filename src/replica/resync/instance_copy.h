@@ -11,8 +11,8 @@
  *	   removes the mark.
  *
  * The result is what a crash of the donor would have left: some databases may be up to a round ahead
- * of the home database, and skip those entries (replica/apply/rounds.h).  While the mark exists, the
- * node applies nothing, refuses queries on replicated tables, and repeats the copy until it succeeds.
+ * of the home database, and skip those entries (replica/apply/databases/rounds.h).  While the mark exists,
+ * the node applies nothing, refuses queries on replicated tables, and repeats the copy until it succeeds.
  *
  * Process: the apply worker.
  */
@@ -21,7 +21,7 @@
 
 #include "postgres.h"
 
-#include "ipc/database_turn.h"
+#include "ipc/apply/database_tasks.h"
 #include "replica/resync/snapshot_internal.h"
 
 typedef struct IncomingInstance
@@ -53,7 +53,7 @@ extern bool instance_copy_is_pending(void);
 /* Does it exist, and was the attempt that set it allowed to drop local objects?  Likewise. */
 extern bool instance_copy_may_drop_local_objects(void);
 
-/* At the start of the apply worker.  `lend` stands for database_turn_lend(). */
-extern void instance_copy_init(LendOutcome (*lend) (void));
+/* At the start of the apply worker.  `lend` stands for database_task_run(). */
+extern void instance_copy_init(TaskOutcome (*delegate) (void));
 
 #endif							/* QUORUM_INSTANCE_COPY_H */

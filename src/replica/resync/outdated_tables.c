@@ -19,7 +19,7 @@
 #include "replica/resync/snapshot_internal.h"
 #include "schema/common/schema_tables.h"
 #include "tables/apply_internal.h"
-#include "tables/namesakes.h"
+#include "tables/name_conflicts.h"
 
 #define PASSING_NAME "quorum_outdated_%u"
 
@@ -56,8 +56,8 @@ outdated_table_restore(const IncomingTable *table, List **unfinished)
 	Oid			namesake = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
 
 	if (OidIsValid(namesake) && namesake != relid)
-		namesake_set_aside(namesake, "A replicated table was renamed.");
-	namesakes_free_part_names(table->schema_name, table->definition, relid);
+		name_conflict_set_aside(namesake, "A replicated table was renamed.");
+	name_conflicts_free_part_names(table->schema_name, table->definition, relid);
 	if (namesake != relid)
 	{
 		run_sql(psprintf("CREATE SCHEMA IF NOT EXISTS %s; ALTER TABLE %s SET SCHEMA %s",
@@ -65,7 +65,7 @@ outdated_table_restore(const IncomingTable *table, List **unfinished)
 		run_sql(psprintf("ALTER TABLE %s RENAME TO %s", qualified_name_of(relid), quote_identifier(table->table_name)));
 	}
 	*new_table = (NewTable) {table->table_id, table->schema_name, table->table_name, table->definition};
-	if (!namesake_conform(relid, new_table, unfinished))
+	if (!name_conflict_conform(relid, new_table, unfinished))
 		return InvalidOid;
 	replicated_table_note_copying(relid, table->table_id, table->origin_node, true);
 	return relid;

@@ -18,7 +18,7 @@
  * That does not hold for a replicated instance once its copy has begun to commit (instance_copy.h):
  * the apply worker then calls resync_run() until an attempt succeeds.
  *
- * Under the first four conditions, a clone may take the place of the copy (ipc/clone_wait.h).
+ * Under the first four conditions, a clone may take the place of the copy (ipc/status/clone_wait.h).
  *
  * Two nodes must not start at once, and they know of each other only from reports that may be
  * REPORT_FRESH_MS old.  So a node first announces its resync for twice that time.  Then it starts unless
@@ -45,11 +45,11 @@
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/clone_wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/node_problems.h"
-#include "ipc/position.h"
-#include "ipc/resync_state.h"
+#include "ipc/apply/resync_state.h"
+#include "ipc/positions/position.h"
+#include "ipc/status/clone_wait.h"
+#include "ipc/status/known_nodes.h"
+#include "ipc/status/node_problems.h"
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
@@ -67,7 +67,7 @@
 /* Without the rows that are here, and then without the definitions. */
 #define MOST_OTHER_WAYS 2
 
-#define SLOT_PATIENCE_MS 5000
+#define SLOT_TIMEOUT_MS 5000
 #define MEGABYTE ((int64) 1024 * 1024)
 
 /* The entry at which apply has stopped. */
@@ -385,7 +385,7 @@ check_host_of_tagged_databases(void)
 	foreach(cell, databases)
 	{
 		const TaggedDatabase *database = lfirst(cell);
-		DatabaseJob job = {.database = database->oid, .function = check_host, .slot_patience_ms = SLOT_PATIENCE_MS};
+		DatabaseJob job = {.database = database->oid, .function = check_host, .slot_timeout_ms = SLOT_TIMEOUT_MS};
 		const ErrorData *error = database->is_dropped ? NULL : database_job_run(&job);
 
 		if (error != NULL)

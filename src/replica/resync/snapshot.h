@@ -14,7 +14,7 @@
 #include "access/xact.h"
 
 #include "base/node/shmem.h"
-#include "ipc/database_turn.h"
+#include "ipc/apply/database_tasks.h"
 
 /* A copy that resync.c asks for, although this node has the log. */
 typedef struct SnapshotDemand

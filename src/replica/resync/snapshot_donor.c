@@ -11,8 +11,8 @@
 
 #include "base/node/snapshot_progress.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/rows_to_keep.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/status/known_nodes.h"
 #include "replica/resync/snapshot_donor.h"
 
 #define RANK_COUNT 16
@@ -81,7 +81,7 @@ snapshot_connect(const Donor *donor)
 }
 
 static bool
-is_unwell(const NodeReport *report)
+is_unhealthy(const NodeReport *report)
 {
 	return report->trouble == TROUBLE_STOPPED || report->trouble == TROUBLE_NOT_APPLYING ||
 		report->copy_state != COPY_NONE || report->has_quarantine;
@@ -109,7 +109,7 @@ rank_of_donor(const MemberState *member, const NodeStatus *status)
 	bool		is_heard = find_report(member->node_id, &node);
 	int			rank = 0;
 
-	if (is_heard ? is_unwell(&node.report) : member->link.state == LINK_DOWN)
+	if (is_heard ? is_unhealthy(&node.report) : member->link.state == LINK_DOWN)
 		rank += 8;
 	if (!member->is_voter && (!is_heard || report_says_joining(&node.report)))
 		rank += 4;				/* it may be new itself */
@@ -120,7 +120,7 @@ rank_of_donor(const MemberState *member, const NodeStatus *status)
 	return rank;
 }
 
-/* Will a little patience tell us more about this member, or make it a better donor? */
+/* Will a short wait tell us more about this member, or make it a better donor? */
 static bool
 is_worth_waiting_for(const MemberState *member)
 {
@@ -128,7 +128,7 @@ is_worth_waiting_for(const MemberState *member)
 
 	if (!find_report(member->node_id, &node))
 		return member->link.state != LINK_DOWN && member->link.state != LINK_REFUSED;
-	return !is_unwell(&node.report) && !report_says_joining(&node.report) &&
+	return !is_unhealthy(&node.report) && !report_says_joining(&node.report) &&
 		node.report.applied_index < rows_to_keep_index();
 }
 

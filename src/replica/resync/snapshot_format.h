@@ -14,7 +14,7 @@
  *	 Then, in version 1 only, for each of them, in the same order:
  *	 R	rows: u32 count, and the rows as in a write set (writeset.h); none for an empty table
  *	 E	end of the table: u64 number of its rows, u32 number of sequences, for each u16 live column and u64 value
- *	 Z	the end: u64 number of frames before it; from log format 4 on, then perhaps a WRITESET_NEXT_XID (transaction/capture/xid_floor.h),
+ *	 Z	the end: u64 number of frames before it; from log format 4 on, then perhaps a WRITESET_NEXT_XID (transaction/capture/effects/xid_floor.h),
  *		and a WRITESET_SEQUENCE_MOVE for each sequence (log/sequences/named_sequences.h)
  *
  * In version 2 the client then asks for what it wants of each table, in the same transaction, table by table:

@@ -20,7 +20,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "log/rows/writeset_row.h"
 #include "replica/resync/snapshot_internal.h"
 
@@ -78,11 +78,11 @@ void
 snapshot_load_frame(RowLoader *loader, WriteSetReader *reader)
 {
 	MemoryContext old_context = CurrentMemoryContext;
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
-	owner_rights_assume(&saved, loader->relation->rd_rel->relowner);
+	owner_privileges_assume(&saved, loader->relation->rd_rel->relowner);
 	store_rows(loader, reader);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(loader->rows_context);
 }

@@ -52,15 +52,15 @@
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
-#include "ipc/office.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
 #include "replica/resync/snapshot_send_instance.h"
 #include "replica/resync/snapshot_send_internal.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/effects/xid_floor.h"
 
 #define STALL_TIMEOUT_MS 60000
 #define PROGRESS_INTERVAL_MS 5000	/* far less than what the client waits for a message */
@@ -496,7 +496,7 @@ send_everything(Sender *sender)
 	pq_sendint64(&frame, sender->stream.frames);
 	if (own_database_tag() == 0)
 		xid_floor_put_in_copy(&frame);
-	named_sequences_put_all(&frame, pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER);
+	named_sequences_put_all(&frame, pg_atomic_read_u32(&LeaderTermShmem->writes) != WRITES_LEADER);
 	send_check_own_files();
 	send_frame(&sender->stream, &frame);
 	send_stream_end();

@@ -24,16 +24,16 @@
 #include "base/catalog/instance.h"
 #include "base/node/log_format.h"
 #include "base/util/pinned_catalog.h"
-#include "ipc/exact_snapshot.h"
-#include "ipc/position.h"
-#include "ipc/turn.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/exact_snapshot.h"
 #include "replica/resync/snapshot_send_instance.h"
 #include "schema/databases/database_record.h"
 #include "schema/databases/database_stage.h"
 #include "transaction/reads/first_snapshot.h"
 
 #define SHARED_SNAPSHOT_MAGIC UINT64CONST(0x70675f71736e6170)
-#define POSITION_PATIENCE_MS 30000
+#define POSITION_TIMEOUT_MS 30000
 #define POSITION_POLL_MS 10
 
 typedef struct SharedSnapshot
@@ -58,7 +58,7 @@ static uint64 imported_index = 0;
 static void
 await_home_position(void)
 {
-	Deadline	deadline = deadline_in_ms(POSITION_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(POSITION_TIMEOUT_MS);
 	uint64		index = turn_applied_index();
 
 	while (!turn_is_recorded(index))

@@ -55,7 +55,7 @@ typedef struct TableQueue
 	uint64		index;
 	Donor		donor;
 	NameData	snapshot_id;	/* exported on the donor; empty if it cannot serve other connections */
-	NameData	compression;	/* see replica/apply/key_compression.c */
+	NameData	compression;	/* see replica/apply/errors/key_compression.c */
 
 	pg_atomic_uint32 has_failed;	/* the worker that sets it fills in the error */
 	int			sqlerrcode;

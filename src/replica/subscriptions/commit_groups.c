@@ -22,11 +22,11 @@
 #include "utils/inval.h"
 
 #include "base/util/monotonic_clock.h"
-#include "log/entries/piece.h"
+#include "log/entries/chunk.h"
 #include "replica/subscriptions/commit_groups.h"
 #include "replica/subscriptions/manager.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/change_store.h"
+#include "transaction/capture/rows/change_store.h"
 
 #define GROUP_MAX_TRANSACTIONS 1000 /* each update of a row passes the group's earlier versions */
 #define GROUP_MAX_BYTES (LOG_ENTRY_MAX_BYTES / 2)	/* chunks would cost more round trips */

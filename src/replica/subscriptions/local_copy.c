@@ -39,7 +39,7 @@
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/registry.h"
 #include "replica/subscriptions/subscriptions.h"
-#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/checks/catalog_rows.h"
 
 #define RESTORED_NOTE \
 	"disabled because the cluster was restored or forced into a new one, and may lack changes " \

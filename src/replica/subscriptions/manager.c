@@ -31,9 +31,9 @@
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
@@ -41,7 +41,7 @@
 #include "transaction/sessions/writer.h"
 
 #define POLL_MS 20
-#define ELECTION_PATIENCE_MS 2000
+#define ELECTION_WAIT_MS 2000
 #define RETRY_MS 500			/* after a conflict or a change of the term */
 #define RECHECK_MS 5000			/* of what an administrator has to change first */
 #define MAX_FAILED_GROUPS 64	/* a group that is forgotten only fails once more */
@@ -191,12 +191,12 @@ start_manager(void)
 void
 subscriptions_follow(void)
 {
-	static uint64 seen_opening = PG_UINT64_MAX;
+	static uint64 seen_term_start = PG_UINT64_MAX;
 	static uint64 seen_incarnation = 0;
 	static bool was_applied = false;
 	uint64		incarnation = *(volatile uint64 *) &QuorumShmem->identity.incarnation;
-	uint64		opening = pg_atomic_read_u64(&OfficeShmem->opened_index);
-	bool		is_applied = turn_applied_index() >= opening;
+	uint64		term_start = pg_atomic_read_u64(&LeaderTermShmem->opened_index);
+	bool		is_applied = turn_applied_index() >= term_start;
 	Deadline	due;
 
 	/*
@@ -204,11 +204,11 @@ subscriptions_follow(void)
 	 * such as DROP ROLE.  And only after applying them does it know all cluster subscriptions.
 	 * In multi-primary mode, force_new_cluster() shows only as a restart of the consensus worker.
 	 */
-	if ((opening != seen_opening || is_applied != was_applied || incarnation != seen_incarnation) &&
+	if ((term_start != seen_term_start || is_applied != was_applied || incarnation != seen_incarnation) &&
 		may_have_subscriptions())
 		schedule(0);
 	seen_incarnation = incarnation;
-	seen_opening = opening;
+	seen_term_start = term_start;
 	was_applied = is_applied;
 	due = (Deadline) pg_atomic_read_u64(&shared->due);
 	if (due != NO_DEADLINE && deadline_has_passed(due))
@@ -395,13 +395,13 @@ run_round(void)
 static bool
 leader_is_known(void)
 {
-	return writer_is_each_node() || pg_atomic_read_u32(&OfficeShmem->is_settled) != 0;
+	return writer_is_multi_primary() || pg_atomic_read_u32(&LeaderTermShmem->is_settled) != 0;
 }
 
 void
 quorum_subscriptions_main(Datum argument)
 {
-	Deadline	deadline = deadline_in_ms(ELECTION_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(ELECTION_WAIT_MS);
 
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();

@@ -24,7 +24,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
-#include "ipc/office.h"
+#include "ipc/proposals/leader_term.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -74,9 +74,9 @@
 int64
 current_term(void)
 {
-	if (writer_is_each_node())
+	if (writer_is_multi_primary())
 		return TERM_MULTI_PRIMARY;
-	return (int64) pg_atomic_read_u64(&OfficeShmem->held_index);
+	return (int64) pg_atomic_read_u64(&LeaderTermShmem->held_index);
 }
 
 void

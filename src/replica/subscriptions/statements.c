@@ -33,7 +33,7 @@
 #include "replica/subscriptions/registry.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/writer.h"
 
 #define AFTER_ABORT_MS 1000		/* an abandoned commit is usually applied by then */
@@ -76,7 +76,7 @@ report_elsewhere(const char *name, const char *node_name)
 {
 	char	   *leader = writer_address();
 
-	if (writer_is_each_node())
+	if (writer_is_multi_primary())
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("subscription \"%s\" runs on node \"%s\"", name, node_name),
@@ -254,7 +254,7 @@ after_statement_on_own(Oid subid, bool is_new, bool has_new_tables)
 		if (is_new || registry_is_streaming(subid))
 			registry_adopt(subid);
 	}
-	else if (has_new_tables && !writer_is_each_node() && is_true_of(subid, HAS_REPLICATED_TABLE))
+	else if (has_new_tables && !writer_is_multi_primary() && is_true_of(subid, HAS_REPLICATED_TABLE))
 		ereport(WARNING,
 				(errmsg("subscription \"%s\" does not follow the leader", name),
 				 errdetail("Only a subscription on the leader does, if it writes only replicated tables, "

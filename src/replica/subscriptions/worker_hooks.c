@@ -33,7 +33,7 @@
 #include "replica/subscriptions/registry.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 #define DROP_SLOT_COMMAND "DROP_REPLICATION_SLOT "
 
@@ -298,7 +298,7 @@ record_transaction(void)
 	else if (changes_tables)
 		record_ready_tables();
 
-	/* Terms never return, so this transaction began in the worker's.  The gate checks the rest. */
+	/* Terms never return, so this transaction began in the worker's.  The pre-commit wait checks the rest. */
 	exit_if_term_has_ended();
 }
 

@@ -23,7 +23,7 @@
 #include "base/node/check_job.h"
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "log/rows/object_names.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/repair_file.h"
@@ -177,7 +177,7 @@ try_repair(uint64 table_id, uint64 nonce, uint64 log_index)
 
 		row_apply_forget_tables();
 		own_indexes_forget_error();
-		owner_rights_forget_failed_function();
+		owner_privileges_forget_failed_function();
 		compare_session_finish(error->message);
 		FreeErrorData(error);
 	}

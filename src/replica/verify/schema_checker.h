@@ -11,7 +11,7 @@
 #include "postmaster/bgworker.h"
 
 #include "base/util/shared_area.h"
-#include "ipc/node_problems.h"
+#include "ipc/status/node_problems.h"
 
 typedef struct SchemaCheckResult
 {

@@ -23,8 +23,8 @@
 
 #include "base/catalog/table_health.h"
 #include "base/util/wait.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/verify_large_objects.h"

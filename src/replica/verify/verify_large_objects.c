@@ -18,7 +18,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/rows/large_object_changes.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/verify_large_objects.h"

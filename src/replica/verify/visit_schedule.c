@@ -22,12 +22,12 @@
 #include "base/node/database_visit.h"
 #include "base/node/shmem.h"
 #include "base/util/worker_step.h"
-#include "ipc/database_turn.h"
-#include "ipc/node_problems.h"
-#include "ipc/turn.h"
-#include "ipc/worker_slots.h"
-#include "replica/verify/findings.h"
-#include "replica/verify/index_problems.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/apply/worker_slots.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/node_problems.h"
+#include "replica/health/findings.h"
+#include "replica/health/index_problems.h"
 #include "replica/verify/visit_schedule.h"
 
 #define LOOK_INTERVAL_MS (15 * 60 * 1000)

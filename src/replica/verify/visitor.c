@@ -24,10 +24,10 @@
 #include "base/node/database_visit.h"
 #include "base/node/workers.h"
 #include "base/util/worker_step.h"
+#include "replica/health/config_check.h"
+#include "replica/health/findings.h"
+#include "replica/health/index_problems.h"
 #include "replica/verify/check_worker.h"
-#include "replica/verify/config_check.h"
-#include "replica/verify/findings.h"
-#include "replica/verify/index_problems.h"
 #include "tables/index_builder.h"
 #include "tables/index_notes.h"
 
@@ -80,7 +80,7 @@ look_at_indexes(void)
 	index_problems_find();
 
 	/* The transaction that gives an index up may not have committed yet. */
-	is_settled &= index_notes(NOTE_GIVEN_UP) == NIL;
+	is_settled &= index_notes(NOTE_INVALIDATED) == NIL;
 }
 
 static bool

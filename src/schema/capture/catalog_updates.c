@@ -30,9 +30,9 @@
 #include "base/util/compat.h"
 #include "schema/capture/catalog_updates.h"
 #include "schema/common/schema_tables.h"
-#include "transaction/capture/change_store.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/rows/change_store.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/commit/confirm.h"
 
 /* One column of one row, as one query has changed it. */

@@ -35,8 +35,8 @@
 #include "schema/capture/catalog_writes.h"
 #include "schema/capture/database_updates.h"
 #include "schema/common/schema_tables.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/rows/written_tables.h"
 
 /* ---- utility statements ---- */
 

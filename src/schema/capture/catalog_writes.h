@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "schema/common/ddl_effects.h"
-#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/checks/catalog_rows.h"
 
 /*
  * After a DDL statement that is not replicated, while its bracket is open.  Reports the statement if

@@ -20,7 +20,7 @@
 #include "schema/capture/catalog_updates.h"
 #include "schema/capture/database_updates.h"
 #include "schema/common/ddl_effects.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 /* The member that stands for a column in the executor's set of updated columns. */
 #define COLUMN(name) (Anum_pg_database_##name - FirstLowInvalidHeapAttributeNumber)

@@ -19,7 +19,7 @@
 
 #include "schema/capture/ddl_scope.h"
 #include "schema/replay/ddl_adapt.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/commit/ddl_commit_locks.h"
 
 int64

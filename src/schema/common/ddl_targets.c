@@ -43,7 +43,7 @@
 #include "schema/common/ddl_effects.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
-#include "transaction/capture/large_objects.h"
+#include "transaction/capture/rows/large_objects.h"
 
 /* ---- names ---- */
 

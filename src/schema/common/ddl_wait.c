@@ -15,11 +15,11 @@
 
 #include "utils/resowner.h"
 
-#include "ipc/known_nodes.h"
-#include "ipc/position.h"
+#include "ipc/positions/position.h"
+#include "ipc/status/known_nodes.h"
 #include "schema/common/ddl_wait.h"
 
-#define PATIENCE_MS 1000
+#define TIMEOUT_MS 1000
 
 static bool is_wanted = false;
 
@@ -30,7 +30,7 @@ wait_for_other_nodes(ResourceReleasePhase phase, bool is_commit, bool is_top_lev
 		return;
 	is_wanted = false;
 	if (is_commit)
-		known_nodes_await_applied(position_last_committed(), PATIENCE_MS);
+		known_nodes_await_applied(position_last_committed(), TIMEOUT_MS);
 }
 
 void

@@ -114,7 +114,7 @@ role_of(Node *statement)
 	}
 }
 
-/* An interleaved sequence (log/sequences/number_shares.h) has another start on each node. */
+/* An interleaved sequence (log/sequences/interleaving.h) has another start on each node. */
 static const char *
 without_own_start(const char *text)
 {

@@ -28,13 +28,13 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/common/schema_tables.h"
 #include "tables/apply_internal.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/direct_writes.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/rows/direct_writes.h"
 
 static bool is_at_own_work = false;
 
@@ -226,7 +226,7 @@ schema_tables_forget_unfit(const List *objects)
 	}
 	schema_tables_forget(unfit, NIL);
 	foreach(cell, unfit)
-		number_shares_end(lfirst_oid(cell));
+		interleaving_end(lfirst_oid(cell));
 }
 
 static bool
@@ -242,7 +242,7 @@ is_locked_by_us(Oid relid)
 }
 
 List *
-schema_tables_share_numbers(const List *objects)
+schema_tables_interleave_sequences(const List *objects)
 {
 	List	   *changed = NIL;
 	ListCell   *cell;
@@ -253,7 +253,7 @@ schema_tables_share_numbers(const List *objects)
 
 		/* GRANT takes no lock on the table and changes no column, so it must not wait for one here. */
 		if (object->classId == RelationRelationId && replicated_table_by_relid(object->objectId) != NULL &&
-			is_locked_by_us(object->objectId) && number_shares_begin(object->objectId))
+			is_locked_by_us(object->objectId) && interleaving_begin(object->objectId))
 			changed = lappend_oid(changed, object->objectId);
 	}
 	return changed;

@@ -49,9 +49,9 @@ extern void schema_tables_forget_unfit(const List *objects);
 
 /*
  * Interleaves the new sequences of the replicated tables among the same objects
- * (log/sequences/number_shares.h). Returns the OIDs of the tables that have such sequences.
+ * (log/sequences/interleaving.h). Returns the OIDs of the tables that have such sequences.
  */
-extern List *schema_tables_share_numbers(const List *objects);
+extern List *schema_tables_interleave_sequences(const List *objects);
 
 /*
  * After any statement: updates our catalog tables for renamed or moved tables and schemas.

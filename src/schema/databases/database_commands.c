@@ -36,7 +36,7 @@
 #include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
-#include "ipc/office.h"
+#include "ipc/proposals/leader_term.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_commands.h"
 #include "schema/databases/database_extension.h"
@@ -47,8 +47,8 @@
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
-#define AFTER_COMMIT_PATIENCE_MS 10000
-#define TERM_PATIENCE_MS 5000
+#define AFTER_COMMIT_TIMEOUT_MS 10000
+#define TERM_TIMEOUT_MS 5000
 #define POLL_MS 10
 
 /* ---- common to all ---- */
@@ -197,7 +197,7 @@ await_extension(Oid database)
 	ErrorData  *error = database_job_run(&(DatabaseJob) {
 		.database = database,
 		.function = is_local ? database_extension_remove : database_extension_install,
-		.slot_patience_ms = AFTER_COMMIT_PATIENCE_MS
+		.slot_timeout_ms = AFTER_COMMIT_TIMEOUT_MS
 	});
 
 	if (error != NULL)
@@ -377,7 +377,7 @@ hold_names(const List *names)
 static void
 await_removal(Oid database)
 {
-	Deadline	deadline = deadline_in_ms(AFTER_COMMIT_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(AFTER_COMMIT_TIMEOUT_MS);
 
 	while (!QueryCancelPending && wait_until(deadline, POLL_MS, WAIT_TURN))
 	{
@@ -425,8 +425,8 @@ check_may_drop(const FormData_pg_database *database)
 }
 
 /*
- * Terminating a client in its COMMIT ends the leader term (ipc/office.h), and with it this
- * transaction's right to commit.  Returns false after beginning a transaction in the next term.
+ * Terminating a client in its COMMIT ends the leader term (ipc/proposals/leader_term.h), and with it
+ * this transaction's right to commit.  Returns false after beginning a transaction in the next term.
  */
 static bool
 vacate_in_one_term(Oid database, bool force)
@@ -435,10 +435,10 @@ vacate_in_one_term(Oid database, bool force)
 
 	if (!database_vacate(database, AccessExclusiveLock, force))
 		return false;
-	if (pg_atomic_read_u64(&OfficeShmem->held_index) == writer_term())
+	if (pg_atomic_read_u64(&LeaderTermShmem->held_index) == writer_term())
 		return true;
-	deadline = deadline_in_ms(TERM_PATIENCE_MS);
-	while (pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE &&
+	deadline = deadline_in_ms(TERM_TIMEOUT_MS);
+	while (pg_atomic_read_u64(&LeaderTermShmem->held_index) == NO_LEADER_TERM &&
 		   wait_until(deadline, POLL_MS, WAIT_WRITER))
 		;
 	commit_and_begin();

@@ -14,7 +14,7 @@
 #include "base/node/workers.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
 #include "schema/databases/database_job.h"
 
 #define TEXT_SIZE 1024
@@ -88,7 +88,7 @@ make_error(int sqlerrcode, const char *message, const char *detail, const char *
 static BackgroundWorkerHandle *
 start_worker(const DatabaseJob *job, dsm_segment *segment)
 {
-	Deadline	deadline = deadline_in_ms(job->slot_patience_ms);
+	Deadline	deadline = deadline_in_ms(job->slot_timeout_ms);
 	BackgroundWorker worker;
 	BackgroundWorkerHandle *handle;
 

@@ -16,7 +16,7 @@ typedef struct DatabaseJob
 	void		(*function) (void);
 	const void *argument;		/* the worker finds a copy in database_job_argument */
 	Size		argument_size;
-	int			slot_patience_ms;	/* how long to wait for a free worker slot */
+	int			slot_timeout_ms;	/* how long to wait for a free worker slot */
 } DatabaseJob;
 
 /* Returns NULL, or the error with its SQLSTATE, message, detail and hint. */

@@ -22,16 +22,16 @@
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
-#include "ipc/database_turn.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "schema/databases/database_sessions.h"
 #include "transaction/capture/capture.h"
 #include "transaction/sessions/may_write.h"
 
-#define EXIT_PATIENCE_MS 5000	/* as in PostgreSQL */
-#define FORCED_EXIT_PATIENCE_MS 30000
-#define APPLY_PATIENCE_MS 500
+#define EXIT_TIMEOUT_MS 5000	/* as in PostgreSQL */
+#define FORCED_EXIT_TIMEOUT_MS 30000
+#define APPLY_TIMEOUT_MS 500
 #define POLL_MS 10
 
 /* Returns PIDs: of our workers, or of all other processes but autovacuum, which PostgreSQL ends. */
@@ -139,7 +139,7 @@ database_report_in_use(Oid database, bool is_template, int sessions, int prepare
 bool
 database_vacate(Oid database, LOCKMODE mode, bool force)
 {
-	Deadline	deadline = deadline_in_ms(force ? FORCED_EXIT_PATIENCE_MS : EXIT_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(force ? FORCED_EXIT_TIMEOUT_MS : EXIT_TIMEOUT_MS);
 	List	   *clients;
 
 	if (force)
@@ -158,7 +158,7 @@ database_vacate(Oid database, LOCKMODE mode, bool force)
 	 */
 	if (proposal_held_count() > 0)
 		gate_put_fence_of_nothing();
-	if (!read_wait_until_applied(turn_chosen_index(), APPLY_PATIENCE_MS))
+	if (!read_wait_until_applied(turn_chosen_index(), APPLY_TIMEOUT_MS))
 	{
 		/* The worker may be waiting to connect. */
 		UnlockSharedObject(DatabaseRelationId, database, 0, mode);

@@ -16,9 +16,9 @@
 #include "base/catalog/local_objects.h"
 #include "base/node/upkeep_request.h"
 #include "base/util/catalog_scan.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "schema/databases/database_stage.h"
-#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/checks/catalog_rows.h"
 
 #define STAGE_LOCK 0x5153		/* a sub-ID that PostgreSQL itself never locks */
 

@@ -283,7 +283,7 @@ print_extension(const CatalogRow *row, const char *column)
 }
 
 /*
- * An interleaved sequence (log/sequences/number_shares.h) counts in steps of a power of two, and ends
+ * An interleaved sequence (log/sequences/interleaving.h) counts in steps of a power of two, and ends
  * just below the limit of its type, or of the type that it had until this transaction.  Nodes change
  * that at different times, so it is printed as it was before.
  */
@@ -535,7 +535,7 @@ is_local_index(const CatalogRow *row)
 	const char *name = get_rel_name(index);
 	ListCell   *cell;
 
-	if (name == NULL || is_name_of_remains(name))
+	if (name == NULL || is_leftover_name(name))
 		return true;
 
 	/* A new partition gets a copy of a local index, without a label of its own. */

@@ -20,8 +20,8 @@
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/short_locks.h"
-#include "ipc/turn.h"
-#include "log/sequences/number_shares.h"
+#include "ipc/proposals/turn.h"
+#include "log/sequences/interleaving.h"
 #include "schema/common/schema_tables.h"
 #include "schema/dump/adoption.h"
 #include "schema/dump/schema_apply.h"
@@ -150,9 +150,9 @@ number_unlisted_tables(void)
 }
 
 static void
-begin_shares(Oid relid)
+begin_interleaving(Oid relid)
 {
-	(void) number_shares_begin(relid);
+	(void) interleaving_begin(relid);
 }
 
 /* Tables that the record has keep their numbers.  Afterwards it lists the others instead. */
@@ -167,8 +167,8 @@ mark_database(void *argument)
 	list_as_replicated(record->tables);
 	record->tables = number_unlisted_tables();
 	list_as_replicated(record->tables);
-	if (number_shares_may_differ())
-		replicated_tables_visit(begin_shares);
+	if (interleaving_may_differ())
+		replicated_tables_visit(begin_interleaving);
 
 	/* Writes go on up to here. */
 	finish_tables();

@@ -37,7 +37,7 @@
 #include "base/node/shmem.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "schema/common/ddl_local.h"
 #include "schema/common/ddl_record.h"
 #include "schema/common/ddl_secrets.h"
@@ -161,7 +161,7 @@ run_statement(RawStmt *statement, const char *script, Oid grantor)
 	if (OidIsValid(grantor) && IsA(statement->stmt, GrantStmt))
 		run_as(grantor, statement, script);
 	else if (OidIsValid(owner) && !superuser_arg(owner))
-		owner_rights_watch(owner, run_watched, &run);
+		owner_privileges_watch(owner, run_watched, &run);
 	else
 		ddl_run_parsed(statement, script);
 	derived_keys_after(tree);

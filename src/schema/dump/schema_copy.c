@@ -18,7 +18,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/attempt.h"
 #include "base/util/internal_query.h"
-#include "ipc/rows_to_keep.h"
+#include "ipc/apply/rows_to_keep.h"
 #include "schema/common/ddl_record.h"
 #include "schema/common/schema_script.h"
 #include "schema/common/schema_tables.h"

@@ -34,8 +34,8 @@
 #include "schema/common/schema_tables.h"
 #include "schema/extensions/ddl_extensions.h"
 #include "tables/apply_internal.h"
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/peer_query.h"
 
@@ -201,7 +201,7 @@ run_script(UtilityCall *call)
 	char	   *own_path = pstrdup(GetConfigOptionResetString("search_path"));
 	const char *origin_version = GetConfigOption(ORIGIN_VERSION, true, false);
 	Node	   *statement = call->statement->utilityStmt;
-	bool		has_drawn = apply_is_tentative && sequence_nextval_was_called();
+	bool		has_called_nextval = apply_is_tentative && sequence_nextval_was_called();
 	int			level = NewGUCNestLevel();
 
 	if (IsA(statement, AlterExtensionStmt) && origin_version != NULL && origin_version[0] != '\0')
@@ -221,7 +221,7 @@ run_script(UtilityCall *call)
 	PG_END_TRY();
 
 	/* Confirmation refuses nextval() in earlier statements, but a script may use its own sequences. */
-	if (!has_drawn)
+	if (!has_called_nextval)
 		ResetSequenceCaches();
 }
 

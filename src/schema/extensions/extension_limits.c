@@ -16,8 +16,8 @@
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
 #include "schema/extensions/extension_limits.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/rows/written_tables.h"
 
 #define HINT "Use the extension in a database that is not replicated."
 

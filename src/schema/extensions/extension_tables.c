@@ -28,8 +28,8 @@
 #include "schema/relations/ddl_rows.h"
 #include "schema/relations/view_rows.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/rows/written_tables.h"
 
 static bool
 is_replicated_member(Oid relid)

@@ -46,7 +46,7 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "schema/extensions/repack.h"
-#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/checks/catalog_rows.h"
 
 #define REPACK_SCHEMA "repack"
 #define REPACK_TRIGGER "repack_trigger" /* also the name of its function */

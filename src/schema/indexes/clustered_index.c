@@ -31,7 +31,7 @@
 #include "base/util/run_sql.h"
 #include "schema/indexes/clustered_index.h"
 #include "schema/indexes/maintenance_scope.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/writer.h"
 
 typedef struct Marks
@@ -148,7 +148,7 @@ replicate_marks(const Marks *marks, bool is_top_level)
 	 * Rows from other nodes may be waiting for the table's lock.  They precede the statement in the
 	 * log, and would make it fail.  Commit the rewrite first, so that its work is not lost.
 	 */
-	if (writer_is_each_node() && !IsInTransactionBlock(is_top_level))
+	if (writer_is_multi_primary() && !IsInTransactionBlock(is_top_level))
 	{
 		if (ActiveSnapshotSet())
 			PopActiveSnapshot();
@@ -177,7 +177,7 @@ clustered_index_utility(UtilityCall *call)
 		utility_goes_on(call);
 		return;
 	}
-	may_write = !XactReadOnly && (writer_is_one() || writer_is_each_node());
+	may_write = !XactReadOnly && (writer_is_single_primary() || writer_is_multi_primary());
 	current = &marks;
 	PG_TRY();
 	{

@@ -44,7 +44,7 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "schema/common/ddl_session.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
@@ -59,7 +59,7 @@
 /* ---- dropping an index ---- */
 
 static char *
-name_for_remains(Oid index, const char *suffix)
+leftover_name(Oid index, const char *suffix)
 {
 	return ChooseRelationName(get_rel_name(index), NULL, suffix, get_rel_namespace(index), false);
 }
@@ -106,7 +106,7 @@ concurrent_replay_xact(XactEvent event)
 	{
 		const char *name = get_rel_name(lfirst_oid(cell));
 
-		if (name == NULL || !is_name_of_remains(name))
+		if (name == NULL || !is_leftover_name(name))
 			continue;			/* it was dropped, or the step was rolled back */
 		PushActiveSnapshot(GetTransactionSnapshot());
 		if (ConditionalLockRelationOid(IndexGetRelation(lfirst_oid(cell), false), AccessExclusiveLock))
@@ -134,8 +134,8 @@ retire_index(Oid index)
 	}
 	index_leave_invalid(index, true);
 	stop_enforcing(index);
-	if (!is_name_of_remains(get_rel_name(index)))
-		RenameRelationInternal(index, name_for_remains(index, "ccold"), true, true);
+	if (!is_leftover_name(get_rel_name(index)))
+		RenameRelationInternal(index, leftover_name(index, "ccold"), true, true);
 	CommandCounterIncrement();
 	old_context = MemoryContextSwitchTo(TopTransactionContext);
 	retired = lappend_oid(retired, index);
@@ -150,16 +150,16 @@ replace_by_copy(void *argument)
 {
 	Oid			index = *(Oid *) argument;
 	Relation	table = table_open(IndexGetRelation(index, false), ShareLock);
-	OwnerRights saved;
+	OwnerPrivileges saved;
 	Oid			copy;
 
-	owner_rights_assume(&saved, table->rd_rel->relowner);
-	copy = index_concurrently_create_copy(table, index, get_rel_tablespace(index), name_for_remains(index, "ccnew"));
-	owner_rights_restore(&saved);
+	owner_privileges_assume(&saved, table->rd_rel->relowner);
+	copy = index_concurrently_create_copy(table, index, get_rel_tablespace(index), leftover_name(index, "ccnew"));
+	owner_privileges_restore(&saved);
 	CommandCounterIncrement();
 	rebuild_index(copy);
 	CommandCounterIncrement();
-	index_concurrently_swap(copy, index, name_for_remains(index, "ccold"));
+	index_concurrently_swap(copy, index, leftover_name(index, "ccold"));
 	CacheInvalidateRelcache(table);
 	CommandCounterIncrement();
 	retire_index(index);
@@ -176,7 +176,7 @@ build_now(Oid index)
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
-		owner_rights_look_into_functions(replace_by_copy, &index);
+		owner_privileges_look_into_functions(replace_by_copy, &index);
 		attempt_keep(&attempt);
 	}
 	PG_CATCH();
@@ -186,9 +186,9 @@ build_now(Oid index)
 	PG_END_TRY();
 	if (error == NULL)
 		return;
-	if (apply_is_tentative || error_is_transient(error->sqlerrcode) || !own_indexes_give_up_new(index, error->message))
+	if (apply_is_tentative || error_is_transient(error->sqlerrcode) || !own_indexes_invalidate_new(index, error->message))
 		ReThrowError(error);
-	owner_rights_forget_failed_function();
+	owner_privileges_forget_failed_function();
 }
 
 static void
@@ -370,7 +370,7 @@ begin_detach(const UtilityCall *call, Oid parent, Oid partition)
 	ListCell   *cell;
 
 	/* These are among the entry's certified keys, which protect only what apply locks. */
-	if (writer_is_each_node())
+	if (writer_is_multi_primary())
 		foreach(cell, tables_concerned_by_detach(parent, partition))
 			LockRelationOid(lfirst_oid(cell), ShareLock);
 	if (constraint != NULL)
@@ -478,7 +478,7 @@ ddl_index_is_for_builder(Oid relid, bool is_unique)
 	uint64		blocks = 0;
 	ListCell   *cell;
 
-	if (is_unique && writer_is_each_node())
+	if (is_unique && writer_is_multi_primary())
 		return false;
 	foreach(cell, find_all_inheritors(relid, NoLock, NULL))
 	{

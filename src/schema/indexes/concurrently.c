@@ -129,7 +129,7 @@ add_locks(List *locks, const List *relids, LOCKMODE mode)
 void
 concurrently_exclude_writers(const List *relids)
 {
-	List	   *locks = writer_is_each_node() ? add_locks(NIL, relids, ShareLock) : NIL;
+	List	   *locks = writer_is_multi_primary() ? add_locks(NIL, relids, ShareLock) : NIL;
 	ListCell   *cell;
 
 	/* New writers queue for the locks.  So first let the old ones finish, however long they take. */
@@ -185,7 +185,7 @@ concurrently_begin(Node *statement, DdlRecord *record)
 
 	gate_check_may_write();
 	writer_check();
-	if (name != NULL && is_name_of_remains(name))
+	if (name != NULL && is_leftover_name(name))
 		ereport(ERROR,
 				(errcode(ERRCODE_RESERVED_NAME),
 				 errmsg("cannot create index \"%s\" concurrently in a replicated schema", name),

@@ -42,7 +42,7 @@
 #include "tables/index_builder.h"
 #include "tables/index_notes.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/commit/ddl_commit_locks.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
@@ -55,7 +55,7 @@ typedef struct Watch
 } Watch;
 
 static Watch *current = NULL;
-static bool may_leave_remains = false;
+static bool may_leave_leftovers = false;
 
 static void
 log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
@@ -81,7 +81,7 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 
 	/* After CREATE INDEX an event trigger may have used the index already, or given it this name. */
 	capture_add_at(watch->statement == T_IndexStmt && !is_renamed ? 0 : capture_place(), bytes.data, bytes.len);
-	if (!writer_is_each_node())
+	if (!writer_is_multi_primary())
 		ddl_wait_at_commit();
 }
 
@@ -94,7 +94,7 @@ is_local_repair(const Watch *watch, Oid index)
 {
 	ListCell   *cell;
 
-	foreach(cell, index_notes(NOTE_GIVEN_UP))
+	foreach(cell, index_notes(NOTE_INVALIDATED))
 		if (((IndexNote *) lfirst(cell))->object == index)
 			return true;
 	return watch->names_index || quorum_ddl == DDL_LOCAL || object_is_local(RelationRelationId, index);
@@ -103,7 +103,7 @@ is_local_repair(const Watch *watch, Oid index)
 static void
 handle_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 {
-	bool		is_for_all = quorum_ddl != DDL_LOCAL && (writer_is_one() || writer_is_each_node());
+	bool		is_for_all = quorum_ddl != DDL_LOCAL && (writer_is_single_primary() || writer_is_multi_primary());
 
 	if (am_apply_worker)
 	{
@@ -151,7 +151,7 @@ look_at_indexes(const Watch *watch)
 		if (!get_index_isvalid(index) ||
 			!(relation_has_replicated_schema(index) || relation_is_single_table(before->table)))
 			continue;
-		if (!is_name_of_remains(NameStr(before->name)))
+		if (!is_leftover_name(NameStr(before->name)))
 			handle_valid(watch, before, index);
 		else if (!am_apply_worker && strcmp(get_rel_name(index), NameStr(before->name)) == 0)
 		{
@@ -172,11 +172,11 @@ validity_xact(XactEvent event)
 	{
 		look_at_indexes(current);
 		current->first_command = FirstCommandId;
-		may_leave_remains = current->statement == T_ReindexStmt;
+		may_leave_leftovers = current->statement == T_ReindexStmt;
 	}
-	else if (event == XACT_EVENT_ABORT && may_leave_remains)
+	else if (event == XACT_EVENT_ABORT && may_leave_leftovers)
 	{
-		may_leave_remains = false;
+		may_leave_leftovers = false;
 		index_builder_want();
 		index_builder_note_commit();
 	}
@@ -231,5 +231,5 @@ validity_utility(UtilityCall *call)
 	PG_END_TRY();
 	look_at_indexes(&watch);
 	if (watch.statement == T_ReindexStmt)
-		may_leave_remains = false;
+		may_leave_leftovers = false;
 }

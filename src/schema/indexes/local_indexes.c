@@ -29,7 +29,7 @@
 #include "base/catalog/local_objects.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/indexes/local_indexes.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 /* The name of a local index, which another index of the table may be about to take over. */
 typedef struct LocalName
@@ -104,7 +104,7 @@ note_new_relation(Oid relid, bool is_internal)
 	else if (ddl_object_column(RelationRelationId, relid, Anum_pg_class_relname, &name))
 	{
 		is_local = is_internal && replaces_dropped_index(DatumGetObjectId(table), DatumGetCString(name));
-		if (!is_local && is_name_of_remains(DatumGetCString(name)))
+		if (!is_local && is_leftover_name(DatumGetCString(name)))
 			note_copy(DatumGetObjectId(table), relid);
 	}
 
@@ -135,7 +135,7 @@ settle(const LocalName *local)
 	if (name == NULL)
 		return true;
 	if (strcmp(name, NameStr(local->name)) != 0)
-		return !is_name_of_remains(name);
+		return !is_leftover_name(name);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	object_make_local(RelationRelationId, local->copy);
 	PopActiveSnapshot();

@@ -1,6 +1,6 @@
 /*
  * obsolete_indexes.c
- *	  Drops stand-ins (tables/stand_in_indexes.h) and remains (base/catalog/invalid_indexes.h) before
+ *	  Drops stand-ins (tables/stand_in_indexes.h) and leftovers (base/catalog/invalid_indexes.h) before
  *	  a statement that recreates or adopts the indexes of their table.
  *
  * Recreating one can fail on this node alone, as for lower(c) when c becomes an integer.  One that a
@@ -33,7 +33,7 @@ obsolete_indexes_of(Oid table)
 	List	   *indexes = stand_ins_of(table);
 	ListCell   *cell;
 
-	foreach(cell, index_remains_of(table))
+	foreach(cell, leftover_indexes_of(table))
 		indexes = list_append_unique_oid(indexes, ((InvalidIndex *) lfirst(cell))->index);
 	foreach(cell, indexes)
 		if (get_rel_relispartition(lfirst_oid(cell)))
@@ -60,7 +60,7 @@ drop_in_tree(const RangeVar *name, LOCKMODE mode)
 		LockRelationOid(lfirst_oid(table), AccessExclusiveLock);
 		PushActiveSnapshot(GetTransactionSnapshot());
 		foreach(index, obsolete_indexes_of(lfirst_oid(table)))
-			index_remains_drop(lfirst_oid(index));
+			leftover_index_drop(lfirst_oid(index));
 		PopActiveSnapshot();
 	}
 }

@@ -29,9 +29,9 @@
 #include "base/node/workers.h"
 #include "schema/indexes/repeated_reindex.h"
 #include "tables/reindex_queue.h"
-#include "transaction/capture/analyzed_tables.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/effects/analyzed_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 static bool
 replicas_repeat(void)

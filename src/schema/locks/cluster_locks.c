@@ -12,7 +12,7 @@
  * schema change lock waits only briefly for that of a later node. Then it releases all its cluster
  * locks and starts again, or, if that cannot end the cycle, goes on without that node.
  *
- * Locks: ROW EXCLUSIVE on this node's schema change lock (replicated_schemas_take_turn()).
+ * Locks: ROW EXCLUSIVE on this node's schema change lock (replicated_schemas_lock_ddl()).
  */
 #include "postgres.h"
 
@@ -30,8 +30,8 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
-#include "ipc/known_nodes.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
 #include "schema/locks/remote_waits.h"
@@ -209,7 +209,7 @@ lock_in_order(const char *tables, bool may_start_again, int64 *waited_ms, uint64
 		uint64		locked_at = 0;
 
 		if (member->node_id == shmem_node_id())
-			replicated_schemas_take_turn(RowExclusiveLock);
+			replicated_schemas_lock_ddl(RowExclusiveLock);
 		else if (member->is_witness)
 			continue;
 		else if (member->node_id < shmem_node_id())
@@ -245,7 +245,7 @@ lock_everywhere(const char *tables)
 	while (!lock_in_order(tables, may_start_again, &waited_ms, &index))
 	{
 		held_peers_release();
-		replicated_schemas_give_up_turn(RowExclusiveLock);
+		replicated_schemas_unlock_ddl(RowExclusiveLock);
 		may_start_again = !remote_waits_are_blocked_by_me();
 	}
 
@@ -258,9 +258,9 @@ void
 cluster_locks_take(const List *tables)
 {
 	/* In single-primary mode no other node has writers, so the local lock is enough. */
-	if (!writer_is_each_node())
+	if (!writer_is_multi_primary())
 	{
-		replicated_schemas_take_turn(RowExclusiveLock);
+		replicated_schemas_lock_ddl(RowExclusiveLock);
 		return;
 	}
 	gate_check_may_write();

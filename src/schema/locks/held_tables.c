@@ -13,7 +13,7 @@
  *
  * No lock may be kept for a node that is gone. So the connection is checked even during lock waits.
  *
- * Locks: SHARE on the schema change lock (replicated_schemas_take_turn()); ROW EXCLUSIVE on
+ * Locks: SHARE on the schema change lock (replicated_schemas_lock_ddl()); ROW EXCLUSIVE on
  * quorum.replicated_schema, like any schema change; the requested table locks.
  */
 #include "postgres.h"
@@ -45,10 +45,10 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/pinned_table.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/pinned_table.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
 #include "schema/locks/held_tables.h"
 #include "schema/locks/remote_waits.h"
 #include "tables/index_builder.h"
@@ -471,7 +471,7 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 		await_holders(tables, count);
 	else
 	{
-		replicated_schemas_take_turn(ShareLock);
+		replicated_schemas_lock_ddl(ShareLock);
 		(void) replicated_schemas_lock(RowExclusiveLock);
 		lock_tables(tables, count);
 	}

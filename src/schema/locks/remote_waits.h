@@ -4,7 +4,7 @@
  *
  * No server detects a deadlock that spans nodes.  Usually quorum.lock_grace_period ends it, but DDL
  * has two waits without that limit: for a table's users (held_tables.c), and for maintenance
- * (replica/apply/lock_watcher.c).  Neither may wait for such a process.
+ * (replica/apply/locks/lock_watcher.c).  Neither may wait for such a process.
  *
  * A cycle can leave a node only through apply, or through DDL that takes cluster locks.  Cycles of
  * waits for the schema change lock are ended in cluster_locks.c.

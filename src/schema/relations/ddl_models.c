@@ -24,7 +24,7 @@
 #include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "schema/common/exact_expressions.h"
 #include "schema/common/schema_tables.h"
 #include "schema/relations/ddl_models.h"
@@ -194,7 +194,7 @@ run_script(void *argument)
 	const ModelScript *script = argument;
 
 	fix_text_settings();
-	owner_rights_watch(script->role, run_statements, (void *) script->text);
+	owner_privileges_watch(script->role, run_statements, (void *) script->text);
 }
 
 void

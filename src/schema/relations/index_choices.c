@@ -116,7 +116,7 @@ twins_of(Oid relid)
 	ListCell   *other;
 
 	foreach(one, RelationGetIndexList(table))
-		if (!object_is_local(RelationRelationId, lfirst_oid(one)) && !is_name_of_remains(get_rel_name(lfirst_oid(one))))
+		if (!object_is_local(RelationRelationId, lfirst_oid(one)) && !is_leftover_name(get_rel_name(lfirst_oid(one))))
 			rows = lappend(rows, index_row(lfirst_oid(one)));
 	relation_close(table, NoLock);
 	foreach(one, rows)

@@ -148,13 +148,13 @@ check_table(Oid relid)
 		aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_TABLE, get_rel_name(relid));
 }
 
-/* The other nodes get this node's rows, and must not draw their numbers again after a failover. */
+/* The other nodes get this node's rows, and must not use their sequence values again after a failover. */
 static void
 send_sequences(Oid relid)
 {
 	ListCell   *cell;
 
-	if (writer_is_each_node() || !relation_has_replicated_schema(relid))
+	if (writer_is_multi_primary() || !relation_has_replicated_schema(relid))
 		return;					/* in multi-primary mode they follow the table's rows */
 	foreach(cell, sequences_of_table(relid))
 	{

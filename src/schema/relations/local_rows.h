@@ -21,7 +21,7 @@
 extern void local_rows_check_neighbors(void);
 
 /*
- * The labels travel beside a schema's script, because pg_dump omits those on tables of extensions.
+ * The labels are sent beside a schema's script, because pg_dump omits those on tables of extensions.
  * The lists hold the schema and the name of each table in turn.  An empty schema_name means the
  * database.
  */

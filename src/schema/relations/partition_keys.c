@@ -23,7 +23,7 @@
 #include "utils/partcache.h"
 #include "utils/rel.h"
 
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "log/rows/object_names.h"
 #include "log/rows/type_parts.h"
 #include "schema/relations/partition_keys.h"
@@ -50,13 +50,13 @@ static void
 check_table(Oid relid)
 {
 	Relation	table = relation_open(relid, AccessShareLock);
-	OwnerRights saved;
+	OwnerPrivileges saved;
 	PartitionKey key;
 
 	/* Loading the key runs its functions, which the statement itself may not have done. */
-	owner_rights_assume(&saved, table->rd_rel->relowner);
+	owner_privileges_assume(&saved, table->rd_rel->relowner);
 	key = RelationGetPartitionKey(table);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	for (int i = 0; i < key->partnatts; i++)
 		if (depends_on_oids(key, i))
 			ereport(ERROR,

@@ -37,7 +37,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/rows/object_names.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"

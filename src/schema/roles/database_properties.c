@@ -29,7 +29,7 @@
 #include "schema/common/schema_tables.h"
 #include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
-#include "transaction/capture/complete.h"
+#include "transaction/capture/checks/complete.h"
 
 #define THIS_DATABASE "(SELECT * FROM pg_database WHERE datname = current_database())"
 #define ROLE_NAME(role) \

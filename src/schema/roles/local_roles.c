@@ -249,7 +249,7 @@ static const char groups_query[] =
 typedef enum RoleVerdict
 {
 	ROLE_OF_CLUSTER,			/* the script makes it the same as on the other node */
-	ROLE_IN_THE_WAY,			/* it is renamed */
+	ROLE_CONFLICTS,				/* it is renamed */
 	ROLE_LEFT_ALONE				/* it keeps its name, attributes and password */
 } RoleVerdict;
 
@@ -418,7 +418,7 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 	if (owns_replicated_table(role))
 		return ROLE_OF_CLUSTER;
 	if (has_labels ? object_is_local(AuthIdRelationId, role) : is_superuser_only_here)
-		return ROLE_IN_THE_WAY;
+		return ROLE_CONFLICTS;
 	if (internal_query_texts(used_here_query, OID_PARAMETER(role)) != NIL)
 		return ROLE_OF_CLUSTER;
 
@@ -430,11 +430,11 @@ judge_role(const char *name, const List *statements, const SchemaRecord *record)
 	if (has_labels)
 		return ROLE_OF_CLUSTER;
 	if (comment != NIL)
-		return ROLE_IN_THE_WAY;
+		return ROLE_CONFLICTS;
 
 	foreach(cell, internal_query_texts(groups_query, OID_PARAMETER(role)))
 		if (!script_grants(statements, lfirst(cell), name))
-			return ROLE_IN_THE_WAY;
+			return ROLE_CONFLICTS;
 	return ROLE_OF_CLUSTER;
 }
 
@@ -582,7 +582,7 @@ List *
 local_roles_adapt_script(List *statements, const SchemaRecord *record)
 {
 	List	   *remaining = list_copy(statements);
-	List	   *in_the_way = NIL;
+	List	   *conflicting = NIL;
 	List	   *own = NIL;
 	ListCell   *cell;
 
@@ -602,8 +602,8 @@ local_roles_adapt_script(List *statements, const SchemaRecord *record)
 		verdict = judge_role(create->role, statements, record);
 		if (verdict == ROLE_OF_CLUSTER)
 			adopt_role(create->role);
-		else if (verdict == ROLE_IN_THE_WAY)
-			in_the_way = lappend(in_the_way, create->role);
+		else if (verdict == ROLE_CONFLICTS)
+			conflicting = lappend(conflicting, create->role);
 		else
 		{
 			remaining = leave_alone(remaining, create->role, record);
@@ -612,7 +612,7 @@ local_roles_adapt_script(List *statements, const SchemaRecord *record)
 	}
 
 	/* Only now, because the verdict on a role depends on the names of its groups. */
-	foreach(cell, in_the_way)
+	foreach(cell, conflicting)
 		rename_local_role(lfirst(cell), statements);
 	if (record->is_complete)
 	{

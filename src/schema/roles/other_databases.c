@@ -44,10 +44,10 @@
 #include "base/util/wait.h"
 #include "schema/roles/database_properties.h"
 #include "schema/roles/other_databases.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/rows/written_tables.h"
 
-#define START_PATIENCE_MS 30000
+#define START_TIMEOUT_MS 30000
 #define START_POLL_MS 20
 
 typedef enum Subject
@@ -175,7 +175,7 @@ subject_of_commands(CommandId first, CommandId end, bool has_dependencies)
 static DatabaseState
 wait_for_state(void)
 {
-	Deadline	deadline = deadline_in_ms(START_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(START_TIMEOUT_MS);
 
 	while (database_state() == DATABASE_UNKNOWN)
 		if (!wait_until(deadline, START_POLL_MS, WAIT_TURN))

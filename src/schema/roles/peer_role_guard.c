@@ -10,7 +10,7 @@
  * refused, so a role that is disabled already prevents neither its repair nor other work.
  *
  * An expiry in the past gets only a warning.  Time alone has the same effect, and it is reported as a
- * problem in both cases (replica/verify/link_expiry.c).  So does a new password that a witness lacks.
+ * problem in both cases (replica/health/link_expiry.c).  So does a new password that a witness lacks.
  *
  * Process: client backend, in any database.  Must never refuse what the log has decided.
  * Locks: ACCESS SHARE on the catalogs.
@@ -42,7 +42,7 @@
 #include "base/util/compat.h"
 #include "base/util/conninfo.h"
 #include "schema/roles/peer_role_guard.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 typedef enum Obstacle
 {

@@ -29,7 +29,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 #define LARGE_TABLE_BLOCKS 1024 /* 8 MB: built in some 100 ms */
 
@@ -65,7 +65,7 @@ can_be_concurrent(const IndexStmt *statement, ProcessUtilityContext context)
  * this statement.
  */
 static void
-drop_remains(const IndexStmt *statement)
+drop_leftovers(const IndexStmt *statement)
 {
 	Oid			relid = RangeVarGetRelid(statement->relation, NoLock, true);
 	Oid			index = statement->idxname != NULL ?
@@ -87,7 +87,7 @@ building_utility(UtilityCall *call)
 	{
 		call->statement = copyObject(call->statement);
 		castNode(IndexStmt, call->statement->utilityStmt)->concurrent = true;
-		drop_remains((IndexStmt *) call->statement->utilityStmt);
+		drop_leftovers((IndexStmt *) call->statement->utilityStmt);
 	}
 	utility_goes_on(call);
 }

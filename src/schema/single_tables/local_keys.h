@@ -3,7 +3,7 @@
  *	  Warns when a local table gets a foreign key to a replicated one.
  *
  * Other nodes do not know the key, so they can delete the rows that it references.
- * replica/verify/orphans.h reports that when it has happened.
+ * replica/health/orphans.h reports that when it has happened.
  *
  * Process: client backend.
  */

@@ -179,7 +179,7 @@ marked_table_of(Oid relid)
 	{
 		Form_pg_index index = (Form_pg_index) GETSTRUCT(tuple);
 		bool		is_shared = index->indisunique && index->indislive &&
-			(index->indisvalid || unique_index_is_given_up(index));
+			(index->indisvalid || unique_index_is_invalidated(index));
 
 		relid = is_shared ? index->indrelid : InvalidOid;
 		ReleaseSysCache(tuple);

@@ -38,7 +38,7 @@
 #include "log/rows/type_labels.h"
 #include "schema/common/ddl_text.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/may_write.h"
 
 /* Conflicts with quorum.replicate() of a table that needs the type (api/replicate/table_needs.h). */

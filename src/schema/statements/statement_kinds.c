@@ -12,7 +12,7 @@
 #include "schema/relations/index_choices.h"
 #include "schema/relations/pending_detach.h"
 
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
@@ -104,7 +104,7 @@ settle_sequence(DdlStatement *statement)
 		foreach(cell, castNode(AlterTableStmt, statement->node)->cmds)
 			is_changed |= lfirst_node(AlterTableCmd, cell)->subtype == AT_SetIdentity;
 	if (is_changed)
-		number_shares_settle();
+		interleaving_settle();
 }
 
 /* ---- the table ---- */

@@ -37,8 +37,8 @@
 #include "base/util/hook_call.h"
 #include "log/rows/type_labels.h"
 #include "log/rows/type_parts.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/rows/written_tables.h"
 
 /* What has to wait until the statement has finished with the catalogs.  Lists of relation OIDs. */
 typedef struct Changes

@@ -7,7 +7,7 @@
  *
  * Order: see change_order.h.
  *
- * Insertions that the server takes back (ON CONFLICT that met a concurrent insertion) stay counted, as inserted and deleted (taken_back.h).  They are found when
+ * Insertions that the server takes back (ON CONFLICT that met a concurrent insertion) stay counted, as inserted and deleted (speculative_inserts.h).  They are found when
  * a statement ends that no other changing statement surrounds, because nothing can be uncaptured then.  Only if such a statement contained inner
  * ones as well, the order is lost, and the transaction has to be tried again.
  *
@@ -41,27 +41,27 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/id_set.h"
-#include "ipc/service_changes.h"
-#include "log/entries/piece.h"
+#include "ipc/services/service_changes.h"
+#include "log/entries/chunk.h"
 #include "log/entries/writeset.h"
 #include "log/rows/compressed_value.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequences.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/change_order.h"
-#include "transaction/capture/change_store.h"
-#include "transaction/capture/direct_writes.h"
-#include "transaction/capture/foreign_tables.h"
-#include "transaction/capture/key_check.h"
-#include "transaction/capture/row_keys.h"
-#include "transaction/capture/state_guard.h"
-#include "transaction/capture/stream_truncates.h"
-#include "transaction/capture/taken_back.h"
-#include "transaction/capture/truncated_tables.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/checks/key_check.h"
+#include "transaction/capture/checks/state_guard.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/row_keys.h"
+#include "transaction/capture/rows/change_order.h"
+#include "transaction/capture/rows/change_store.h"
+#include "transaction/capture/rows/direct_writes.h"
+#include "transaction/capture/rows/speculative_inserts.h"
+#include "transaction/capture/rows/stream_truncates.h"
+#include "transaction/capture/rows/truncated_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -285,7 +285,7 @@ static void
 end_change(uint32 places_before)
 {
 	bool		joins = changing_statements <= 1 && !write_set.has_gaps;
-	bool		in_pieces = log_format_in_force() >= LOG_FORMAT_PIECES;
+	bool		in_pieces = log_format_in_force() >= LOG_FORMAT_CHUNKS;
 
 	write_set.is_mixed |= !joins;
 	change_store_end_change(joins ? 0 : places_before, joins);
@@ -469,7 +469,7 @@ id_of_table(Relation relation)
 static void
 check_room(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
-	uint64		limit_kb = size_limit_kb(log_format_in_force() >= LOG_FORMAT_PIECES);
+	uint64		limit_kb = size_limit_kb(log_format_in_force() >= LOG_FORMAT_CHUNKS);
 	uint64		length;
 
 	if (limit_kb == 0)
@@ -747,7 +747,7 @@ run_changing(QueryCall *call)
 	changing_statements++;
 	PG_TRY();
 	{
-		int64		count = run_and_count_taken_back(call);
+		int64		count = run_and_count_aborted_inserts(call);
 
 		most_taken_back += count;
 	}
@@ -920,7 +920,7 @@ capture_inserted_table_count(void)
 static bool
 rows_carry_cycling_sequences(void)
 {
-	return !writer_is_one() || write_set.makes_table || log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES;
+	return !writer_is_single_primary() || write_set.makes_table || log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES;
 }
 
 List *

@@ -14,7 +14,7 @@
 #include "base/node/member_change.h"
 #include "base/util/compat.h"
 #include "log/entries/certifier.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 /* Registers the subtransaction callback; call in _PG_init. */
 extern void capture_init(void);

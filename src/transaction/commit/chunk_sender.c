@@ -1,9 +1,9 @@
 /*
- * pieces.c
- *	  Sends the chunks of a large transaction.  See pieces.h and log/entries/piece.h.  Runs in a
+ * chunk_sender.c
+ *	  Sends the chunks of a large transaction.  See chunk_sender.h and log/entries/chunk.h.  Runs in a
  *	  client backend, before its pre-commit wait, and for early chunks between statements.
  *
- * A few chunks are in flight at a time (ipc/bulk_flow.h), each in one entry of a small ring.  An
+ * A few chunks are in flight at a time (ipc/flow/bulk_flow.h), each in one entry of a small ring.  An
  * entry is free again once its chunk is chosen.  The chunk's log index is then known, and the next
  * chunk sent from that entry refers to it.
  *
@@ -29,14 +29,14 @@
 #include "base/util/file_bytes.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
-#include "ipc/bulk_flow.h"
-#include "ipc/doomed.h"
-#include "ipc/proposal_queue.h"
-#include "log/entries/piece_groups.h"
+#include "ipc/flow/bulk_flow.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "log/entries/chunk_groups.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/change_store.h"
+#include "transaction/capture/rows/change_store.h"
+#include "transaction/commit/chunk_sender.h"
 #include "transaction/commit/conflict_report.h"
-#include "transaction/commit/pieces.h"
 #include "transaction/commit/write_set.h"
 #include "transaction/sessions/may_write.h"
 
@@ -44,7 +44,7 @@
 #define NO_SLOT (-1)
 
 /* What fits into the chunks that can be in flight.  Less would cost extra round trips. */
-#define ROUND_BYTES (PIECES_SIDE_BY_SIDE * (LOG_ENTRY_MAX_BYTES - PIECE_HEAD_BYTES - DATABASE_TAG_BYTES))
+#define ROUND_BYTES (CHUNKS_IN_FLIGHT * (LOG_ENTRY_MAX_BYTES - CHUNK_HEAD_BYTES - DATABASE_TAG_BYTES))
 
 #define LONG_WORK_MS 250
 #define KEEPALIVE_MS 1000
@@ -61,10 +61,10 @@ typedef struct RingEntry
 typedef struct Sender
 {
 	uint64		group;			/* 0: nothing was sent */
-	uint32		piece_count;
+	uint32		chunk_count;
 	int			in_flight;
 	uint64		incarnation;	/* of the consensus worker that took them; 0 if unknown */
-	RingEntry ring[PIECES_SIDE_BY_SIDE];
+	RingEntry ring[CHUNKS_IN_FLIGHT];
 	int			request_slot;	/* NO_SLOT: no request is under way */
 	StringInfoData payload;
 	Deadline	next_client_check;
@@ -89,7 +89,7 @@ static void
 begin_group(void)
 {
 	memset(&sender, 0, sizeof(sender));
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 		sender.ring[i].slot = NO_SLOT;
 	sender.request_slot = NO_SLOT;
 	while (sender.group == 0)
@@ -181,7 +181,7 @@ poll_chunk(RingEntry *place)
 static void
 poll_chunks(void)
 {
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 		if (sender.ring[i].slot != NO_SLOT)
 			poll_chunk(&sender.ring[i]);
 }
@@ -202,16 +202,16 @@ static bool
 fill(RingEntry *place, Size size)
 {
 	uint32		tag = own_database_tag();
-	PieceHead	head = {PIECE_DATA, sender.group, sender.piece_count, place->log_index, tag != 0, sender.is_early};
-	Size		offset = piece_stream_offset(head.is_tagged);
+	ChunkHead	head = {CHUNK_DATA, sender.group, sender.chunk_count, place->log_index, tag != 0, sender.is_early};
+	Size		offset = chunk_stream_offset(head.is_tagged);
 	Size		length;
 
-	size -= offset - PIECE_HEAD_BYTES;
+	size -= offset - CHUNK_HEAD_BYTES;
 	resetStringInfo(&sender.payload);
 	enlargeStringInfo(&sender.payload, (int) (offset + size));
-	piece_encode_head(sender.payload.data, &head);
+	chunk_encode_head(sender.payload.data, &head);
 	if (head.is_tagged)
-		put_uint32((uint8 *) sender.payload.data + PIECE_HEAD_BYTES, tag);
+		put_uint32((uint8 *) sender.payload.data + CHUNK_HEAD_BYTES, tag);
 	length = (sender.is_early ? read_early : write_set_read) (sender.payload.data + offset, size);
 	sender.payload.len = (int) (offset + length);
 	place->is_full = length == size;
@@ -226,7 +226,7 @@ submit(const char *payload, Size length)
 
 	if (slot == NO_SLOT && sender.is_early)
 		sender.has_failed = true;
-	else if (slot == NO_SLOT && proposal_own_doom(NULL))
+	else if (slot == NO_SLOT && abort_mark_get_own(NULL))
 		conflict_report_in_the_way();
 	else if (slot == NO_SLOT)
 		gate_report_no_writes();
@@ -234,18 +234,18 @@ submit(const char *payload, Size length)
 }
 
 static void
-send_piece(RingEntry *place)
+send_chunk(RingEntry *place)
 {
 	place->sent_at = monotonic_us();
 	place->slot = submit(sender.payload.data, sender.payload.len);
-	place->number = sender.piece_count++;
+	place->number = sender.chunk_count++;
 }
 
 /* Returns false if no chunk may be sent now, or if none is left; the latter sets *at_end. */
 static bool
 send_next(bool *at_end)
 {
-	RingEntry *place = &sender.ring[sender.piece_count % PIECES_SIDE_BY_SIDE];
+	RingEntry *place = &sender.ring[sender.chunk_count % CHUNKS_IN_FLIGHT];
 	Size		size;
 
 	*at_end = sender.is_early && sender.early_bytes == sender.early_end;
@@ -259,13 +259,13 @@ send_next(bool *at_end)
 	if (*at_end)
 		free_place(place, 0);
 	else
-		send_piece(place);
+		send_chunk(place);
 	return !*at_end;
 }
 
 /* Without this check, a COPY could commit minutes after its client disconnected. */
 void
-pieces_check_client(void)
+chunks_check_client(void)
 {
 	if (!interval_is_due(&sender.next_client_check, CLIENT_CHECK_INTERVAL_MS))
 		return;
@@ -276,16 +276,16 @@ pieces_check_client(void)
 }
 
 static void
-name_pieces(WriteSetHeader *last)
+name_chunks(WriteSetHeader *last)
 {
 	memset(last, 0, sizeof(WriteSetHeader));
 	last->piece_group = sender.group;
-	last->piece_count = sender.piece_count;
-	for (uint32 i = 0; i < PIECES_SIDE_BY_SIDE && i < sender.piece_count; i++)
-		last->newest_pieces[i] = sender.ring[(sender.piece_count - 1 - i) % PIECES_SIDE_BY_SIDE].log_index;
+	last->piece_count = sender.chunk_count;
+	for (uint32 i = 0; i < CHUNKS_IN_FLIGHT && i < sender.chunk_count; i++)
+		last->newest_pieces[i] = sender.ring[(sender.chunk_count - 1 - i) % CHUNKS_IN_FLIGHT].log_index;
 }
 
-/* Returns when all chunks are chosen, or an early one has failed.  See pieces_send() for the argument. */
+/* Returns when all chunks are chosen, or an early one has failed.  See chunks_send() for the argument. */
 static void
 send_chunks(bool request_follows)
 {
@@ -296,11 +296,11 @@ send_chunks(bool request_follows)
 	{
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
-		pieces_check_client();
+		chunks_check_client();
 		poll_chunks();
 		while (!at_end && send_next(&at_end))
 			;
-		if (sender.has_failed || (at_end && (sender.in_flight == 0 || (request_follows && sender.piece_count == 1))))
+		if (sender.has_failed || (at_end && (sender.in_flight == 0 || (request_follows && sender.chunk_count == 1))))
 			break;
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 						 CLIENT_CHECK_INTERVAL_MS, quorum_wait(WAIT_QUORUM));
@@ -311,11 +311,11 @@ send_chunks(bool request_follows)
 
 /* Nobody waits for it, and it may be lost. */
 static void
-send_note(PieceKind kind, uint64 index)
+send_note(ChunkKind kind, uint64 index)
 {
-	char		bytes[PIECE_HEAD_BYTES];
+	char		bytes[CHUNK_HEAD_BYTES];
 
-	piece_encode_head(bytes, &(PieceHead) {.kind = kind, .group = sender.group, .earlier_index = index});
+	chunk_encode_head(bytes, &(ChunkHead) {.kind = kind, .group = sender.group, .earlier_index = index});
 	proposal_submit_note(bytes, sizeof(bytes));
 }
 
@@ -336,7 +336,7 @@ cancel_group(void)
 	if (sender.group == 0)
 		return;
 	bulk_flow_stop_waiting();
-	for (int i = 0; i < PIECES_SIDE_BY_SIDE; i++)
+	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 	{
 		RingEntry *place = &sender.ring[i];
 
@@ -353,8 +353,8 @@ cancel_group(void)
 		sender.in_flight--;
 		bulk_flow_give_back(0);
 	}
-	if (sender.piece_count > 0)
-		send_note(PIECE_GIVEN_UP, 0);
+	if (sender.chunk_count > 0)
+		send_note(CHUNK_CANCELED, 0);
 	sender.group = 0;
 }
 
@@ -367,7 +367,7 @@ cancel_group(void)
 static bool
 group_is_too_old(void)
 {
-	uint64		limit = Min(PIECE_GROUPS_DISTANCE, (uint64) quorum_log_retention_size_mb * 1024 * 1024) / 2;
+	uint64		limit = Min(CHUNK_GROUPS_DISTANCE, (uint64) quorum_log_retention_size_mb * 1024 * 1024) / 2;
 	NodeIdentity identity;
 
 	shmem_get_identity(&identity);
@@ -376,14 +376,14 @@ group_is_too_old(void)
 }
 
 pg_attribute_hot void
-pieces_cancel_if_too_old(void)
+chunks_cancel_if_too_old(void)
 {
 	if (sender.is_early && group_is_too_old())
 		cancel_group();
 }
 
 bool
-pieces_are_due(uint64 settled_bytes)
+chunks_are_due(uint64 settled_bytes)
 {
 	return !is_past_early && settled_bytes > (sender.is_early ? sender.early_bytes : 0) + ROUND_BYTES;
 }
@@ -401,9 +401,9 @@ begin_early(void)
 }
 
 void
-pieces_send_early(uint64 settled_bytes)
+chunks_send_early(uint64 settled_bytes)
 {
-	Assert(pieces_are_due(settled_bytes));
+	Assert(chunks_are_due(settled_bytes));
 	if (!sender.is_early && !begin_early())
 		return;
 
@@ -426,54 +426,54 @@ pieces_send_early(uint64 settled_bytes)
 /* ---- COMMIT ---- */
 
 void
-pieces_send(WriteSetHeader *last, bool request_follows)
+chunks_send(WriteSetHeader *last, bool request_follows)
 {
 	bool		may_continue = sender.is_early && !group_is_too_old();
 
 	end_early();
 	if (write_set_read_begin(may_continue))
-		send_note(PIECE_COMMITTING, sender.first_index);
+		send_note(CHUNK_COMMITTING, sender.first_index);
 	else
 	{
 		cancel_group();
 		begin_group();
 	}
 	send_chunks(request_follows && log_format_in_force() >= LOG_FORMAT_EARLY_CHUNKS);
-	name_pieces(last);
+	name_chunks(last);
 	sender.next_keepalive = deadline_in_ms(KEEPALIVE_MS);
 	sender.last_place = bulk_flow_log_place();
 }
 
 void
-pieces_await(WriteSetHeader *last)
+chunks_await(WriteSetHeader *last)
 {
 	for (poll_chunks(); sender.in_flight > 0; poll_chunks())
 	{
 		wait_a_moment(CLIENT_CHECK_INTERVAL_MS, WAIT_QUORUM);
-		pieces_check_client();
+		chunks_check_client();
 	}
-	name_pieces(last);
+	name_chunks(last);
 }
 
 /* This includes waits and idle time, which only make it wait for the replicas when it need not. */
 bool
-pieces_are_long_work(void)
+chunks_are_long_work(void)
 {
 	return TimestampDifferenceExceeds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp(), LONG_WORK_MS);
 }
 
 bool
-pieces_keep_alive(void)
+chunks_keep_alive(void)
 {
 	int			format = log_format_in_force();
 
 	if (format >= LOG_FORMAT_EARLY_CHUNKS && interval_is_due(&sender.next_keepalive, KEEPALIVE_MS))
-		send_note(PIECE_COMMITTING, 0);
-	return format >= LOG_FORMAT_KEEPALIVE || bulk_flow_log_place() < sender.last_place + PIECE_GROUPS_DISTANCE / 2;
+		send_note(CHUNK_COMMITTING, 0);
+	return format >= LOG_FORMAT_KEEPALIVE || bulk_flow_log_place() < sender.last_place + CHUNK_GROUPS_DISTANCE / 2;
 }
 
 void
-pieces_send_request(const char *payload, Size length)
+chunks_send_request(const char *payload, Size length)
 {
 	int64		sent_at = monotonic_us();
 
@@ -481,7 +481,7 @@ pieces_send_request(const char *payload, Size length)
 	while (chosen_index_of(sender.request_slot, monotonic_us() - sent_at) == 0)
 	{
 		wait_a_moment(CLIENT_CHECK_INTERVAL_MS, WAIT_QUORUM);
-		pieces_check_client();
+		chunks_check_client();
 	}
 	proposal_release(sender.request_slot);
 	sender.request_slot = NO_SLOT;
@@ -490,7 +490,7 @@ pieces_send_request(const char *payload, Size length)
 /* ---- end of the transaction ---- */
 
 pg_attribute_hot void
-pieces_committed(void)
+chunks_committed(void)
 {
 	Assert(!sender.is_early);
 	sender.group = 0;
@@ -498,7 +498,7 @@ pieces_committed(void)
 }
 
 void
-pieces_give_up(void)
+chunks_abandon(void)
 {
 	cancel_group();
 	is_past_early = false;

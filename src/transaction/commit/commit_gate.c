@@ -42,35 +42,35 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
 #include "base/util/wal_flush.h"
-#include "ipc/doomed.h"
-#include "ipc/flow_control.h"
-#include "ipc/given_up.h"
-#include "ipc/office.h"
-#include "ipc/polling.h"
-#include "ipc/position.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/service_changes.h"
-#include "ipc/turn.h"
-#include "ipc/waiting_line.h"
+#include "ipc/flow/flow_control.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/abandoned_commits.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/polling.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/proposals/wait_queue.h"
+#include "ipc/services/service_changes.h"
 #include "log/entries/token_rows.h"
 #include "log/entries/writeset.h"
-#include "log/sequences/number_shares.h"
+#include "log/sequences/interleaving.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/change_store.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/foreign_tables.h"
-#include "transaction/capture/large_objects.h"
-#include "transaction/capture/local_effects.h"
-#include "transaction/capture/lock_guard.h"
-#include "transaction/capture/notifications.h"
-#include "transaction/capture/sequence_commit.h"
-#include "transaction/capture/serializable.h"
-#include "transaction/capture/stream_truncates.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/effects/local_effects.h"
+#include "transaction/capture/effects/notifications.h"
+#include "transaction/capture/effects/sequence_commit.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/lock_guard.h"
+#include "transaction/capture/keys/serializable.h"
+#include "transaction/capture/rows/change_store.h"
+#include "transaction/capture/rows/large_objects.h"
+#include "transaction/capture/rows/stream_truncates.h"
+#include "transaction/capture/rows/written_tables.h"
+#include "transaction/commit/chunk_sender.h"
 #include "transaction/commit/confirm.h"
 #include "transaction/commit/conflict_report.h"
-#include "transaction/commit/pieces.h"
 #include "transaction/commit/stream_wait.h"
 #include "transaction/commit/write_set.h"
 #include "transaction/reads/replan.h"
@@ -183,7 +183,7 @@ abandon(void)
 	/* Only the transaction's own entry relies on the locks that it is about to lose. */
 	if (gate.kind == PROPOSAL_WRITE_SET)
 	{
-		writer_give_up();
+		writer_abandon_commit();
 		serializable_note_abandoned();
 	}
 	proposal_abandon(gate.slot);
@@ -227,7 +227,7 @@ leave(void)
 
 /*
  * Abandoning a proposed write set harms other sessions.  In single-primary mode it ends the leader
- * term, which aborts every open write transaction of the server (ipc/office.h).  While there is a
+ * term, which aborts every open write transaction of the server (ipc/proposals/leader_term.h).  While there is a
  * quorum the verdict is usually milliseconds away, so a session that wants to stop waits for it, for
  * a bounded time after "since".
  */
@@ -325,7 +325,7 @@ check_timeout(void)
 	}
 
 	/* Any role can set a short timeout, which must not end the term of all others. */
-	if (writer_is_one() && must_await_verdict(gate.waits_since))
+	if (writer_is_single_primary() && must_await_verdict(gate.waits_since))
 		return;
 	report_unknown_outcome(ERROR, "quorum.commit_timeout has passed");
 }
@@ -438,7 +438,7 @@ put_nonce(ProposalKind kind, char *payload, Size length)
 static void
 check_entry_size(Size length)
 {
-	Size		limit = log_format_in_force() >= LOG_FORMAT_PIECES ? LOG_ENTRY_MAX_BYTES : RELEASED_ENTRY_MAX_BYTES;
+	Size		limit = log_format_in_force() >= LOG_FORMAT_CHUNKS ? LOG_ENTRY_MAX_BYTES : RELEASED_ENTRY_MAX_BYTES;
 
 	if (length > limit)
 		ereport(ERROR,
@@ -474,7 +474,7 @@ enter(ProposalKind kind, char *payload, Size length)
 	gate.began_at = monotonic_us();
 	gate.chosen_at = 0;
 	gate.slot = proposal_submit(kind, payload, length, &gate.sequence);
-	if (gate.slot == NO_SLOT && proposal_own_doom(NULL))
+	if (gate.slot == NO_SLOT && abort_mark_get_own(NULL))
 		conflict_report_in_the_way();
 	if (gate.slot == NO_SLOT)
 		gate_report_no_writes();
@@ -503,16 +503,16 @@ check_before_proposing(void)
 	notifications_check_room();
 	gate_check_may_write();
 	token_promise_check();
-	if (writer_enter_gate(&base))
+	if (writer_begin_precommit(&base))
 	{
-		certified_keys_add_epoch(OFFICE_KEY, CERTIFIER_TABLE_READ, base);
+		certified_keys_add_epoch(LEADER_TERM_KEY, CERTIFIER_TABLE_READ, base);
 		serializable_choose_keys(base);
 
 		/* A switch to multi-primary mode writes this key, so none can overtake the entry unseen. */
-		if (number_shares_are_defined_here() && writer_is_one() && log_format_in_force() >= LOG_FORMAT_SSI)
+		if (interleaving_is_defined_here() && writer_is_single_primary() && log_format_in_force() >= LOG_FORMAT_SSI)
 			certified_keys_add_epoch(CERTIFIER_LOG_ORDER_KEY, CERTIFIER_TABLE_READ, base);
 	}
-	number_shares_check_definitions();
+	interleaving_check_definitions();
 }
 
 /* Also if the session does without: a subscription's worker does, and relies on it that rows and progress are lost together. */
@@ -547,14 +547,14 @@ static bool
 send_ahead(WriteSetHeader *pieces)
 {
 	bool		needs_confirmation = confirm_is_needed();
-	bool		in_pieces = needs_confirmation || write_set_needs_pieces();
+	bool		in_pieces = needs_confirmation || write_set_needs_chunks();
 
 	if (in_pieces)
 	{
 		int64		began_us = monotonic_us();
 
 		gate_check_may_write();
-		pieces_send(pieces, needs_confirmation && capture_changes_schema());
+		chunks_send(pieces, needs_confirmation && capture_changes_schema());
 		if (!needs_confirmation)
 			stream_wait(pieces, &gate.flow, began_us);
 	}
@@ -661,7 +661,7 @@ pre_commit(void)
 	enter(PROPOSAL_WRITE_SET, payload.data, payload.len);
 	pfree(payload.data);
 	if (certified_keys_have_whole_table())
-		given_up_note_whole_table(gate.slot);
+		abandoned_commit_note_whole_table(gate.slot);
 	wait_for_verdict(write_set_is_settled);
 	gate.granted = true;
 	suspend_lock_timeout();
@@ -690,7 +690,7 @@ forget_transaction(void)
 	service_changes_forget();
 	lock_guard_forget();
 	capture_reset();
-	writer_leave_gate();
+	writer_end_precommit();
 	notifications_forget();
 	local_effects_forget();
 	foreign_tables_forget();
@@ -712,7 +712,7 @@ at_commit(void)
 		log_slow_commit();
 		service_changes_committed(position_last_committed());
 	}
-	pieces_committed();
+	chunks_committed();
 	forget_transaction();
 }
 
@@ -726,8 +726,8 @@ at_abort(void)
 	if (gate.slot != NO_SLOT && !proposal_withdraw(gate.slot))
 		abandon();
 	forget_slot();
-	waiting_line_leave();		/* a session that was terminated while it waited for a slot */
-	pieces_give_up();
+	wait_queue_leave();			/* a session that was terminated while it waited for a slot */
+	chunks_abandon();
 	position_at_abort();
 	forget_transaction();
 }
@@ -919,7 +919,7 @@ change_is_settled(void)
 	ProposalOutcome outcome;
 
 	proposal_poll(gate.slot, &outcome);
-	return (outcome.state == PROPOSAL_REJECTED && !proposal_own_doom(NULL)) || detached_is_settled();
+	return (outcome.state == PROPOSAL_REJECTED && !abort_mark_get_own(NULL)) || detached_is_settled();
 }
 
 uint64

@@ -4,7 +4,7 @@
  *
  * Replicas run DDL again from its text, so a statement that fails there fails on all of them.  The
  * writer therefore sends the changes first, asks the replicas to apply them without committing
- * (replica/apply/confirm_request.c), and proposes the final entry only when they have.
+ * (replica/apply/confirm/confirm_request.c), and proposes the final entry only when they have.
  *
  * It asks the data voters that are in contact and applying the log, and leaves out those that lag
  * unless no other is left.  A refusal by any of them fails the COMMIT.  The first confirmation is
@@ -29,15 +29,15 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/office.h"
-#include "ipc/open_requests.h"
-#include "ipc/turn.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
 #include "log/entries/confirmation.h"
 #include "transaction/capture/capture.h"
+#include "transaction/commit/chunk_sender.h"
 #include "transaction/commit/confirm.h"
 #include "transaction/commit/ddl_commit_locks.h"
-#include "transaction/commit/pieces.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -66,7 +66,7 @@ typedef struct LockWait
 
 typedef struct Confirmation
 {
-	const WriteSetHeader *pieces;
+	const WriteSetHeader *chunks;
 	NodeStatus	status;			/* as of the last look */
 	List	   *asked;			/* node IDs */
 	List	   *confirmed;
@@ -238,7 +238,7 @@ choose_replicas(Confirmation *confirmation, ReplicaState best)
 static void
 send_request(Confirmation *confirmation)
 {
-	ConfirmRequest request = {.pieces = *confirmation->pieces, .is_long = pieces_are_long_work()};
+	ConfirmRequest request = {.chunks = *confirmation->chunks, .is_long = chunks_are_long_work()};
 	StringInfoData bytes;
 
 	for (int i = 0; i < confirmation->status.member_count; i++)
@@ -246,7 +246,7 @@ send_request(Confirmation *confirmation)
 			request.nodes[request.node_count++] = confirmation->status.members[i].node_id;
 	initStringInfo(&bytes);
 	confirm_request_encode(&bytes, &request);
-	pieces_send_request(bytes.data, bytes.len);
+	chunks_send_request(bytes.data, bytes.len);
 	pfree(bytes.data);
 }
 
@@ -279,7 +279,7 @@ report_refusal(const LogItem *item, const ConfirmAnswer *answer)
 	 * The replica may have failed on a row that another node changed meanwhile.  That entry needs
 	 * our row lock, so applying it here aborts this transaction with the 40001 that it deserves.
 	 */
-	if (writer_is_each_node())
+	if (writer_is_multi_primary())
 		(void) read_wait_until_applied(item->index, LATE_MS + quorum_lock_grace_period_ms);
 	shmem_member_name(item->origin, name, sizeof(name));
 	if (ran_beside_other_ddl(item->index))
@@ -306,7 +306,7 @@ note_confirmation(Confirmation *confirmation, uint32 node_id)
 	confirmation->confirmed = lappend_int(confirmation->confirmed, (int) node_id);
 }
 
-/* The log is not compacted past the first piece of a transaction that is still open. */
+/* The log is not compacted past the first chunk of a transaction that is still open. */
 static void
 read_answers(Confirmation *confirmation)
 {
@@ -320,7 +320,7 @@ read_answers(Confirmation *confirmation)
 
 		chosen_log_read_item(confirmation->next_index, &item);
 		if (!is_unanswered(confirmation, item.origin) ||
-			!confirm_answer_read(&item, confirmation->pieces->piece_group, &answer))
+			!confirm_answer_read(&item, confirmation->chunks->piece_group, &answer))
 			continue;
 		if (answer.outcome == CONFIRM_REFUSED)
 			report_refusal(&item, &answer);
@@ -331,7 +331,7 @@ read_answers(Confirmation *confirmation)
 	}
 	foreach(cell, confirmation->asked)
 		if (is_unanswered(confirmation, (uint32) lfirst_int(cell)) &&
-			open_requests_has_confirmed((uint32) lfirst_int(cell), confirmation->pieces->piece_group))
+			open_requests_has_confirmed((uint32) lfirst_int(cell), confirmation->chunks->piece_group))
 			note_confirmation(confirmation, (uint32) lfirst_int(cell));
 }
 
@@ -417,7 +417,7 @@ check_lock_timeout(Confirmation *confirmation)
 			!known_nodes_find(member->node_id, &node) || node.report.blocked_by == 0 ||
 			node.said_at < confirmation->began_us)
 			wait->node_id = 0;
-		else if (node.report.blocked_group != 0 && node.report.blocked_group != confirmation->pieces->piece_group)
+		else if (node.report.blocked_group != 0 && node.report.blocked_group != confirmation->chunks->piece_group)
 			continue;
 		else if (wait->node_id != member->node_id || wait->blocker_pid != node.report.blocked_by)
 			*wait = (LockWait) {member->node_id, node.report.blocked_by, node.said_at};
@@ -431,8 +431,8 @@ static void
 check_is_writer(void)
 {
 	gate_check_may_write();
-	if (!writer_is_each_node() &&
-		(!writer_is_one() || pg_atomic_read_u64(&OfficeShmem->held_index) != writer_term()))
+	if (!writer_is_multi_primary() &&
+		(!writer_is_single_primary() || pg_atomic_read_u64(&LeaderTermShmem->held_index) != writer_term()))
 		writer_report_change();
 }
 
@@ -472,23 +472,23 @@ advance(Confirmation *confirmation)
 }
 
 void
-confirm_wait(WriteSetHeader *pieces)
+confirm_wait(WriteSetHeader *chunks)
 {
 	Confirmation *confirmation = palloc0(sizeof(Confirmation));
 	bool		is_timed = statement_timeout_resume(GetCurrentTimestamp());
 	bool		is_confirmed;
 
-	confirmation->pieces = pieces;
+	confirmation->chunks = chunks;
 	confirmation->next_index = turn_chosen_index() + 1;
 	confirmation->began_us = monotonic_us();
 	confirmation->replica_due = NO_DEADLINE;
 	open_requests_await_answers();
 	is_confirmed = advance(confirmation);	/* sends the first request */
-	pieces_await(pieces);
+	chunks_await(chunks);
 	while (!is_confirmed)
 	{
 		wait_a_moment(POLL_MS, WAIT_CONFIRMATION);
-		pieces_check_client();
+		chunks_check_client();
 		is_confirmed = advance(confirmation);
 	}
 	open_requests_stop_waiting();

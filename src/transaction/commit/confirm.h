@@ -22,14 +22,14 @@ extern void confirm_require(void);
  */
 extern void confirm_serialize_commits(void);
 
-/* Does the transaction need confirmation?  Then its changes must be sent in pieces. */
+/* Does the transaction need confirmation?  Then its changes must be sent in chunks. */
 extern bool confirm_is_needed(void);
 
 /*
- * Asks replicas to apply the pieces that pieces_send() has sent, and returns when they have.
- * Completes *pieces as pieces_await() does.
+ * Asks replicas to apply the chunks that chunks_send() has sent, and returns when they have.
+ * Completes *chunks as chunks_await() does.
  * Nothing is decided yet, so a refusal or a cancel is an ordinary error that commits nothing.
  */
-extern void confirm_wait(WriteSetHeader *pieces);
+extern void confirm_wait(WriteSetHeader *chunks);
 
 #endif							/* QUORUM_CONFIRM_H */

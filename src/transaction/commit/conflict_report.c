@@ -24,14 +24,14 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
-#include "ipc/doomed.h"
-#include "ipc/office.h"
-#include "ipc/proposal_queue.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/token_rows.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/lock_guard.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/lock_guard.h"
 #include "transaction/commit/conflict_report.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/doom_message.h"
@@ -170,7 +170,7 @@ report_conflict(uint64 log_index, const CertifierVerdict *verdict)
 	const CertifiedKey *key = certified_keys_get(verdict->key_number);
 	Conflict	conflict;
 
-	if (key != NULL && key->hash == OFFICE_KEY)
+	if (key != NULL && key->hash == LEADER_TERM_KEY)
 		writer_report_change();
 	if (key != NULL && key->hash == CERTIFIER_LOG_ORDER_KEY)
 		ereport(ERROR,
@@ -210,10 +210,10 @@ report_conflict(uint64 log_index, const CertifierVerdict *verdict)
 void
 conflict_report_in_the_way(void)
 {
-	DoomedTransaction doomed;
-	char		detail[DOOM_DETAIL_LENGTH];
+	AbortMark	doomed;
+	char		detail[ABORT_DETAIL_LENGTH];
 
-	if (!proposal_own_doom(&doomed))
+	if (!abort_mark_get_own(&doomed))
 		memset(&doomed, 0, sizeof(doomed));
 	doom_message_describe(&doomed, detail);
 	ereport(ERROR,

@@ -17,7 +17,7 @@ pg_noreturn extern void conflict_report(uint64 log_index, const CertifierVerdict
 /* Nothing of the transaction was proposed: one with its token has been committed, or given up. */
 pg_noreturn extern void conflict_report_token(const TokenRow *row);
 
-/* Nothing of the transaction was proposed: the lock watcher has doomed it (ipc/doomed.h). */
+/* Nothing of the transaction was proposed: the lock watcher has doomed it (ipc/proposals/abort_marks.h). */
 pg_noreturn extern void conflict_report_in_the_way(void);
 
 #endif							/* QUORUM_CONFLICT_REPORT_H */

@@ -17,7 +17,7 @@
  * privileges and free names that a statement uses, so nothing shows that two statements commute.
  *
  * Locks: those above, which are heavyweight locks.  They are taken before the log locks of sequences
- * (transaction/capture/sequence_commit.c).
+ * (transaction/capture/effects/sequence_commit.c).
  */
 #include "postgres.h"
 
@@ -191,7 +191,7 @@ ddl_commit_lock(void)
 	 * With one replicated database there is little to gain, and a replica of release 1.3 follows only
 	 * one request of each node.  In multi-primary mode, schema/locks/cluster_locks.c keeps other nodes out.
 	 */
-	if (!instance_is_replicated() || writer_is_each_node() ||
+	if (!instance_is_replicated() || writer_is_multi_primary() ||
 		log_format_in_force() < LOG_FORMAT_CONCURRENT_DDL)
 	{
 		LockSharedObject(DatabaseRelationId, WHOLE_SERVER, DDL_COMMIT_LOCK, ExclusiveLock);

@@ -16,8 +16,8 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "transaction/capture/capture.h"
+#include "transaction/commit/chunk_sender.h"
 #include "transaction/commit/early_chunks.h"
-#include "transaction/commit/pieces.h"
 #include "transaction/sessions/writer.h"
 
 /* This is COMMIT's work, and must not use up the statement_timeout of whichever statement comes next. */
@@ -31,7 +31,7 @@ send_untimed(uint64 settled_bytes)
 		disable_timeout(STATEMENT_TIMEOUT, true);
 	PG_TRY();
 	{
-		pieces_send_early(settled_bytes);
+		chunks_send_early(settled_bytes);
 	}
 	PG_FINALLY();
 	{
@@ -46,7 +46,7 @@ send_if_due(void)
 {
 	uint64		settled_bytes = capture_settled_length();
 
-	if (settled_bytes > 0 && pieces_are_due(settled_bytes) && writer_is_one() && gate_is_open() &&
+	if (settled_bytes > 0 && chunks_are_due(settled_bytes) && writer_is_single_primary() && gate_is_open() &&
 		in_quorum_database() && log_format_in_force() >= LOG_FORMAT_EARLY_CHUNKS)
 		send_untimed(settled_bytes);
 }
@@ -54,7 +54,7 @@ send_if_due(void)
 pg_attribute_hot void
 early_chunks_check_age(QueryCall *call)
 {
-	pieces_cancel_if_too_old();
+	chunks_cancel_if_too_old();
 	query_goes_on(call);
 }
 
@@ -70,7 +70,7 @@ early_chunks_utility(UtilityCall *call)
 {
 	const Node *statement = call->statement->utilityStmt;
 
-	pieces_cancel_if_too_old();
+	chunks_cancel_if_too_old();
 	if (IsA(statement, CopyStmt) && ((const CopyStmt *) statement)->is_from)
 		send_if_due();
 	utility_goes_on(call);

@@ -4,9 +4,9 @@
  *	  primary executes the next statements.  Runs in client backends.
  *
  * Nothing depends on it.  If the early chunks turn out not to be the start of the write set, or the
- * log may have dropped them, they are canceled and COMMIT sends everything (pieces.c).  A replica
+ * log may have dropped them, they are canceled and COMMIT sends everything (chunk_sender.c).  A replica
  * drops its work on them as soon as that is in anybody's way, and starts over when COMMIT begins
- * (replica/apply/ahead_worker.c).
+ * (replica/apply/streaming/streaming_worker.c).
  *
  * Only rows leave early, and only those before the first open savepoint.  So a transaction that is
  * idle holds no lock on a replica that a reader needs.

@@ -6,11 +6,11 @@
 
 #include "miscadmin.h"
 
-#include "ipc/office.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/serializable.h"
+#include "transaction/capture/keys/serializable.h"
 #include "transaction/commit/log_order.h"
 
 static void
@@ -53,5 +53,5 @@ log_order_before_snapshot(void)
 		request_log_order();
 
 	/* If apply has stopped, the snapshot lacks the request and COMMIT fails. */
-	(void) read_wait_until_applied(pg_atomic_read_u64(&OfficeShmem->ordered_since), INT_MAX);
+	(void) read_wait_until_applied(pg_atomic_read_u64(&LeaderTermShmem->ordered_since), INT_MAX);
 }

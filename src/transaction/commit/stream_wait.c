@@ -8,17 +8,17 @@
  * an error would turn a slow replica into an outage.
  *
  * Locks: only the transaction's own.  A transaction that has a replica's slot may be waiting for one
- * of these; its worker then gives way (replica/apply/ahead_worker.c).
+ * of these; its worker then aborts (replica/apply/streaming/streaming_worker.c).
  */
 #include "postgres.h"
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
-#include "ipc/doomed.h"
-#include "ipc/known_nodes.h"
-#include "log/entries/piece.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/status/known_nodes.h"
+#include "log/entries/chunk.h"
 #include "transaction/capture/capture.h"
-#include "transaction/commit/pieces.h"
+#include "transaction/commit/chunk_sender.h"
 #include "transaction/commit/stream_wait.h"
 #include "transaction/sessions/writer.h"
 
@@ -29,7 +29,7 @@
 #define LEFT_CHUNKS 64
 
 #define SILENT_MS 10000			/* a node with an older report is taken to be down */
-#define STANDSTILL_MS 3000		/* of a node that a failover does not depend on */
+#define NO_PROGRESS_MS 3000		/* of a node that a failover does not depend on */
 #define LONGEST_CHUNK_MS 300000 /* of a worker that waits for no lock */
 #define SHOWN_AFTER_MS 1500		/* a wait without progress then counts as flow control */
 #define SHORTEST_POLL_MS 5
@@ -56,7 +56,7 @@ typedef struct Progress
 
 typedef struct StreamWait
 {
-	const WriteSetHeader *pieces;
+	const WriteSetHeader *chunks;
 	bool		needs_all;		/* no chunk may be left */
 	bool		is_stalled;		/* as of the last look */
 	NodeStatus	status;
@@ -67,7 +67,7 @@ typedef struct StreamWait
 static Stage
 stage_of_stream(const StreamWait *wait, const ReportedStream *stream)
 {
-	int64		left = (int64) wait->pieces->piece_count - stream->chunks;
+	int64		left = (int64) wait->chunks->piece_count - stream->chunks;
 
 	if (stream->state == STREAM_QUEUED)
 		return STAGE_QUEUED;
@@ -84,12 +84,12 @@ stage_of_stream(const StreamWait *wait, const ReportedStream *stream)
 static Stage
 stage_of(const StreamWait *wait, const NodeReport *report, uint64 *mark)
 {
-	uint64		last_index = wait->pieces->newest_pieces[0];
+	uint64		last_index = wait->chunks->newest_pieces[0];
 
 	*mark = report->applied_index;
 	for (int i = 0; i < report->stream_count; i++)
 	{
-		if (report->streams[i].group != wait->pieces->piece_group)
+		if (report->streams[i].group != wait->chunks->piece_group)
 			continue;
 		if (report->streams[i].state != STREAM_QUEUED)
 			*mark = report->streams[i].chunks;
@@ -104,7 +104,7 @@ stage_of(const StreamWait *wait, const NodeReport *report, uint64 *mark)
 	}
 	if (report->applied_index < last_index)
 		return STAGE_BEHIND;
-	if (wait->pieces->piece_count <= PIECES_SIDE_BY_SIDE)
+	if (wait->chunks->piece_count <= CHUNKS_IN_FLIGHT)
 		return STAGE_DONE;		/* so few get no worker */
 	return report->stream_count == REPORT_MAX_STREAMS ? STAGE_QUEUED : STAGE_NONE;
 }
@@ -127,7 +127,7 @@ follow(StreamWait *wait, const MemberState *member, Progress *progress)
 
 /* For how long a possible successor may make no progress. */
 static int
-patience_ms(Stage stage)
+max_wait_ms(Stage stage)
 {
 	if (stage == STAGE_WORKING)
 		return LONGEST_CHUNK_MS;
@@ -141,7 +141,7 @@ patience_ms(Stage stage)
 static bool
 must_wait(StreamWait *wait)
 {
-	bool		waits_for_all = !writer_is_one() || quorum_max_apply_lag_ms == 0;
+	bool		waits_for_all = !writer_is_single_primary() || quorum_max_apply_lag_ms == 0;
 	bool		awaits_slowest = false;
 	bool		awaits_successor = false;
 	bool		awaits_backlog = false;
@@ -161,7 +161,7 @@ must_wait(StreamWait *wait)
 			continue;
 		follow(wait, member, progress);
 		idle_ms = ms_since(progress->moved_us);
-		if (waits_for_all && idle_ms < STANDSTILL_MS)
+		if (waits_for_all && idle_ms < NO_PROGRESS_MS)
 			awaits_slowest |= progress->stage == STAGE_WORKING || progress->stage == STAGE_BLOCKED ||
 				(progress->stage == STAGE_BEHIND && is_current);
 		if (!member->is_voter || member->is_witness || quorum_max_apply_lag_ms == 0)
@@ -172,7 +172,7 @@ must_wait(StreamWait *wait)
 
 		/* A replica that lags would not take over, even if its worker has finished. */
 		has_done |= progress->stage == STAGE_DONE && is_current;
-		if (progress->stage == STAGE_DONE || idle_ms >= patience_ms(progress->stage))
+		if (progress->stage == STAGE_DONE || idle_ms >= max_wait_ms(progress->stage))
 			continue;
 		if (progress->stage == STAGE_BEHIND && !is_current)
 			awaits_backlog = true;
@@ -192,8 +192,8 @@ wait_for_replicas(StreamWait *wait, int64 began_us, bool is_throttled)
 	bool		was_delayed = false;
 
 	/* A transaction that blocks apply, or has lost the quorum, must go on to find that out. */
-	while (must_wait(wait) && !proposal_own_doom(NULL) && pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
-		   pieces_keep_alive())
+	while (must_wait(wait) && !abort_mark_get_own(NULL) && pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
+		   chunks_keep_alive())
 	{
 		int64		waited_ms = ms_since(began_us);
 		bool		is_shown = is_throttled || (wait->is_stalled && waited_ms >= SHOWN_AFTER_MS);
@@ -205,27 +205,27 @@ wait_for_replicas(StreamWait *wait, int64 began_us, bool is_throttled)
 		/* Polling adds at most a tenth to a long wait. */
 		known_nodes_ask_for_reports();
 		wait_a_moment(Min(SHORTEST_POLL_MS + waited_ms / 10, LONGEST_POLL_MS), WAIT_FLOW_CONTROL);
-		pieces_check_client();
+		chunks_check_client();
 	}
 	return was_delayed;
 }
 
 void
-stream_wait(const WriteSetHeader *pieces, FlowPass *pass, int64 began_us)
+stream_wait(const WriteSetHeader *chunks, FlowPass *pass, int64 began_us)
 {
-	bool		has_worker = pieces->piece_count > PIECES_SIDE_BY_SIDE;
+	bool		has_worker = chunks->piece_count > CHUNKS_IN_FLIGHT;
 	bool		is_throttled = !capture_changes_schema() && flow_control_streams_wait();
 
 	/* A worker may have to wait for the locks of a TRUNCATE, which its speed so far does not show. */
 	bool		needs_all = is_throttled ||
-		(has_worker && capture_truncates() && !capture_changes_schema() && writer_is_one());
+		(has_worker && capture_truncates() && !capture_changes_schema() && writer_is_single_primary());
 	int64		sent_us = monotonic_us();
 	StreamWait *wait;
 
-	if (!needs_all && !(has_worker && (pieces->piece_count > FEW_CHUNKS || pieces_are_long_work())))
+	if (!needs_all && !(has_worker && (chunks->piece_count > FEW_CHUNKS || chunks_are_long_work())))
 		return;
 	wait = palloc0(sizeof(StreamWait));
-	wait->pieces = pieces;
+	wait->chunks = chunks;
 	wait->needs_all = needs_all;
 	if (wait_for_replicas(wait, sent_us, is_throttled))
 		flow_control_count_wait(pass, sent_us);

@@ -16,12 +16,12 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/token_memory.h"
 #include "log/entries/token_rows.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/keys/certified_keys.h"
 #include "transaction/commit/conflict_report.h"
 
 void		(*token_promise_on_use) (void) = NULL;
@@ -82,7 +82,7 @@ token_promise_check(void)
 	if (quorum_token[0] == '\0')
 		return;
 	require_home_database("quorum.token");
-	if (log_format_in_force() >= LOG_FORMAT_PIECES && OidIsValid(service_table_relid(SERVICE_TOKEN)))
+	if (log_format_in_force() >= LOG_FORMAT_CHUNKS && OidIsValid(service_table_relid(SERVICE_TOKEN)))
 		token_promise_on_use();
 	check_first_attempt();
 	look_up();

@@ -7,7 +7,7 @@
  * so that nextval() is already past the rows' values when they are applied.  They come last after a
  * TRUNCATE that restarts sequences, which would undo them, and after the definition of a newly
  * replicated table, whose sequences do not exist until then.  They also follow rows that were sent
- * before COMMIT.  Only a single primary does that, so no other node draws values meanwhile.
+ * before COMMIT.  Only a single primary does that, so no other node calls nextval() meanwhile.
  *
  * Must never send a write set without checking that it contains all changes.  Locks: none.
  */
@@ -22,17 +22,17 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/util/wait.h"
-#include "ipc/given_up.h"
+#include "ipc/proposals/abandoned_commits.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/change_store.h"
-#include "transaction/capture/xid_floor.h"
+#include "transaction/capture/effects/xid_floor.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/rows/change_store.h"
 #include "transaction/commit/write_set.h"
 
 #define ROOM_FOR_HEADER (32 * 1024)	/* Also covers the keys of collations, 16 for each index that has one. */
-#define GIVEN_UP_POLL_MS 10
+#define ABANDONED_POLL_MS 10
 #define BYTES_OF_SEQUENCES 100	/* Typical size for one table. Any excess comes out of ROOM_FOR_HEADER. */
 
 /* The sequence positions, encoded as one more change of the stream. */
@@ -44,11 +44,11 @@ static bool sequences_go_last;
  * length, because some nodes skip them.
  */
 bool
-write_set_needs_pieces(void)
+write_set_needs_chunks(void)
 {
 	if (change_store_is_in_file() || capture_makes_table())
 		return true;
-	return log_format_in_force() >= LOG_FORMAT_PIECES &&
+	return log_format_in_force() >= LOG_FORMAT_CHUNKS &&
 		change_store_length() + certified_keys_most_bytes() +
 		(uint64) capture_inserted_table_count() * BYTES_OF_SEQUENCES + ROOM_FOR_HEADER >
 		LOG_ENTRY_MAX_BYTES;
@@ -137,7 +137,7 @@ orders_databases(void)
 }
 
 void
-write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
+write_set_encode(StringInfo payload, const WriteSetHeader *chunks)
 {
 	uint32		key_count;
 	uint32		change_count = 0;
@@ -146,15 +146,15 @@ write_set_encode(StringInfo payload, const WriteSetHeader *pieces)
 	capture_check_completeness();
 	writeset_begin(payload);
 	key_count = certified_keys_encode(payload, token_promise_highest_base(), &base);
-	if (pieces != NULL)
-		writeset_put_pieces(payload, pieces);
+	if (chunks != NULL)
+		writeset_put_pieces(payload, chunks);
 	if (quorum_token[0] != '\0')
 		change_count += token_rows_put_owner(payload);
-	if (pieces == NULL)
+	if (chunks == NULL)
 		change_count += put_changes(payload);
 	change_count += subscription_progress_put(payload);
 	change_count += xid_floor_put(payload);
-	writeset_finish(payload, base, (pieces != NULL ? WRITESET_PIECES : 0) | (orders_databases() ? WRITESET_ALONE : 0),
+	writeset_finish(payload, base, (chunks != NULL ? WRITESET_PIECES : 0) | (orders_databases() ? WRITESET_ALONE : 0),
 					quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,
 					key_count, change_count);
 }
@@ -165,10 +165,10 @@ write_set_vouch_for_locks(char *payload)
 	bool		has_whole_table = certified_keys_have_whole_table();
 	Deadline	deadline = has_whole_table ? deadline_in_ms(quorum_election_timeout_ms) : 0;
 
-	if (log_format_in_force() < LOG_FORMAT_PIECES)
+	if (log_format_in_force() < LOG_FORMAT_CHUNKS)
 		return;
-	while (given_up_is_under_way(!has_whole_table))
-		if (!wait_until(deadline, GIVEN_UP_POLL_MS, WAIT_TURN))
+	while (abandoned_commit_is_pending(!has_whole_table))
+		if (!wait_until(deadline, ABANDONED_POLL_MS, WAIT_TURN))
 			return;
 	writeset_set_flag(payload, WRITESET_APART);
 }

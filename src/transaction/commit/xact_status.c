@@ -27,13 +27,13 @@
 #include "base/node/shmem.h"
 #include "base/util/atomic_max.h"
 #include "base/util/sql_functions.h"
-#include "ipc/given_up.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/abandoned_commits.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
-#include "transaction/capture/xid_floor.h"
-#include "transaction/capture/xid_skip.h"
+#include "transaction/capture/effects/xid_floor.h"
+#include "transaction/capture/effects/xid_skip.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/commit/xact_status.h"
 #include "transaction/sessions/writer.h"
 
@@ -68,7 +68,7 @@ const SharedArea xact_status_area = {
 static bool
 ids_are_unique(void)
 {
-	return quorum_sync_transaction_ids && writer_is_one() && in_quorum_database() &&
+	return quorum_sync_transaction_ids && writer_is_single_primary() && in_quorum_database() &&
 		database_capture_is_complete();
 }
 
@@ -123,7 +123,7 @@ reserve_ids(void)
 	pfree(payload.data);
 
 	/* The entry is of use only if it precedes the next leader term. */
-	if (count == 0 || pg_atomic_read_u64(&OfficeShmem->opened_index) != writer_term())
+	if (count == 0 || pg_atomic_read_u64(&LeaderTermShmem->opened_index) != writer_term())
 		writer_report_change();
 	atomic_raise_u64(reserved_below, next + RESERVATION);
 }
@@ -141,7 +141,7 @@ is_true_in_cluster(uint64 xid, const char *status)
 		return false;
 
 	/* A backend notes that it abandons its commit before it aborts, and the status was read first. */
-	return strcmp(status, "aborted") != 0 || xid > given_up_last_xid();
+	return strcmp(status, "aborted") != 0 || xid > abandoned_commit_last_xid();
 }
 
 /* The argument is an xid8 or a bigint, which are passed alike. */

@@ -6,7 +6,7 @@
  * only this node's transactions, so an answer is given only if two things hold:
  *
  *	 - No other primary has shown that ID to a client.  Before a primary shows an ID, it reserves it
- *	   through the log, and every later primary answers only for higher IDs (capture/xid_floor.h).
+ *	   through the log, and every later primary answers only for higher IDs (capture/effects/xid_floor.h).
  *	 - The local outcome is the cluster's.  An abandoned commit aborts here and may be applied from the
  *	   log all the same.  So may one that a crash has lost.
  *

@@ -14,7 +14,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "ipc/exact_snapshot.h"
+#include "ipc/reads/exact_snapshot.h"
 #include "transaction/reads/active_snapshot.h"
 
 /*

@@ -28,7 +28,7 @@
 
 #include "base/node/config.h"
 #include "base/util/compat.h"
-#include "ipc/exact_snapshot.h"
+#include "ipc/reads/exact_snapshot.h"
 #include "transaction/reads/first_snapshot.h"
 
 static LocalTransactionId settled_transaction = InvalidLocalTransactionId;
@@ -145,11 +145,11 @@ take_new_snapshot(void)
 
 /* Call after dropping our references.  Returns false if another reference remains. */
 static bool
-replace_snapshot(int patience_ms)
+replace_snapshot(int max_wait_ms)
 {
 	if (!only_the_managers_is_left())
 		return false;
-	if (exact_snapshot_try(take_new_snapshot, patience_ms) == NULL)
+	if (exact_snapshot_try(take_new_snapshot, max_wait_ms) == NULL)
 		transaction_with_gap = LOCAL_XID(MyProc);
 	if (IsolationIsSerializable())
 		register_transaction_id();
@@ -163,10 +163,10 @@ first_snapshot_has_gap(void)
 }
 
 bool
-first_snapshot_renew(QueryDesc *query, int patience_ms)
+first_snapshot_renew(QueryDesc *query, int max_wait_ms)
 {
 	References	references = drop_references(query);
-	bool		is_replaced = replace_snapshot(patience_ms);
+	bool		is_replaced = replace_snapshot(max_wait_ms);
 
 	restore_references(&references, query, GetTransactionSnapshot());
 	first_snapshot_settle();

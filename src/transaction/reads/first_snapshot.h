@@ -29,9 +29,9 @@ extern void first_snapshot_settle(void);
 /*
  * Takes the snapshot again and makes it final. `query` is about to start; it is NULL for a utility
  * statement or a function call.  Returns false if something else holds the old snapshot (an export
- * or a cursor), which the transaction then keeps.  For patience_ms, see exact_snapshot_try().
+ * or a cursor), which the transaction then keeps.  For max_wait_ms, see exact_snapshot_try().
  */
-extern bool first_snapshot_renew(QueryDesc *query, int patience_ms);
+extern bool first_snapshot_renew(QueryDesc *query, int max_wait_ms);
 
 /* Did that wait time out?  The transaction then continues, but must not read replicated tables. */
 extern bool first_snapshot_has_gap(void);

@@ -17,7 +17,7 @@
 #include "nodes/nodeFuncs.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "transaction/capture/large_objects.h"
+#include "transaction/capture/rows/large_objects.h"
 #include "transaction/reads/large_object_reads.h"
 
 #define NO_CACHE (-1)

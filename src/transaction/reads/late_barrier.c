@@ -21,9 +21,9 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
-#include "ipc/exact_snapshot.h"
-#include "ipc/position.h"
-#include "ipc/turn.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/exact_snapshot.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/first_snapshot.h"
 #include "transaction/reads/late_barrier.h"
@@ -266,7 +266,7 @@ wait_once(void)
 }
 
 void
-late_barrier_tell_workers(const QueryDesc *query)
+late_barrier_inform_workers(const QueryDesc *query)
 {
 	bool		is_covered = IsolationUsesXactSnapshot() ? transaction_is_covered() : snapshot_is_covered(query->snapshot);
 

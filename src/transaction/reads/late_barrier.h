@@ -56,6 +56,6 @@ extern void late_barrier_query(QueryDesc *query);
 extern void late_barrier_utility(Node *statement);
 
 /* Before a parallel query runs: tells its workers whether they need a barrier of their own. */
-extern void late_barrier_tell_workers(const QueryDesc *query);
+extern void late_barrier_inform_workers(const QueryDesc *query);
 
 #endif							/* QUORUM_LATE_BARRIER_H */

@@ -1,6 +1,6 @@
 /*
- * give_way.c
- *	  Keeps a waiting reader from blocking a schema change.  See give_way.h.
+ * lock_yield.c
+ *	  Keeps a waiting reader from blocking a schema change.  See lock_yield.h.
  *
  * PostgreSQL locks a query's tables during parse analysis, before any hook is called.  The query
  * then waits at the read barrier for earlier commits, which may include an ALTER TABLE that needs
@@ -26,17 +26,17 @@
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
-#include "ipc/database_turn.h"
-#include "transaction/reads/give_way.h"
+#include "ipc/apply/database_tasks.h"
+#include "transaction/reads/lock_yield.h"
 #include "transaction/reads/replan.h"
 
 static LocalTransactionId transaction_with_statements = InvalidLocalTransactionId;
 static QueryDesc *waiting_query = NULL; /* set if it may be planned again */
 static LocalTransactionId waiting_transaction = InvalidLocalTransactionId;
-static bool has_given_way = false;
+static bool has_yielded = false;
 
 pg_attribute_hot void
-give_way_note_statement(void)
+lock_yield_note_statement(void)
 {
 	transaction_with_statements = LOCAL_XID(MyProc);
 }
@@ -86,9 +86,9 @@ release_relations(void)
 /* ---- around the wait ---- */
 
 pg_attribute_hot void
-give_way_begin(QueryDesc *query)
+lock_yield_begin(QueryDesc *query)
 {
-	has_given_way = false;
+	has_yielded = false;
 	waiting_transaction = LOCAL_XID(MyProc);
 	waiting_query = query->operation == CMD_SELECT && query->instrument_options == 0 &&
 		ActivePortal != NULL && MyBackendType == B_BACKEND &&
@@ -96,7 +96,7 @@ give_way_begin(QueryDesc *query)
 }
 
 void
-give_way_if_needed(void)
+lock_yield_if_needed(void)
 {
 	/* An error in the wait leaves waiting_query behind, but it also ends the transaction. */
 	if (waiting_query == NULL || waiting_transaction != LOCAL_XID(MyProc) || !blocks_apply())
@@ -104,14 +104,14 @@ give_way_if_needed(void)
 	if (replan_is_plain_select(waiting_query))
 	{
 		release_relations();
-		has_given_way = true;
+		has_yielded = true;
 	}
 	waiting_query = NULL;
 }
 
 pg_attribute_hot bool
-give_way_end(void)
+lock_yield_end(void)
 {
 	waiting_query = NULL;
-	return has_given_way;
+	return has_yielded;
 }

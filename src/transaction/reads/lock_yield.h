@@ -1,25 +1,25 @@
 /*
- * give_way.h
+ * lock_yield.h
  *	  A query that waits at the read barrier for an entry that needs its tables releases their
  *	  locks, and is planned again afterwards.  Runs in client backends.
  */
-#ifndef QUORUM_GIVE_WAY_H
-#define QUORUM_GIVE_WAY_H
+#ifndef QUORUM_LOCK_YIELD_H
+#define QUORUM_LOCK_YIELD_H
 
 #include "postgres.h"
 
 #include "executor/execdesc.h"
 
 /* Call for each client statement except BEGIN and SET.  The transaction then keeps its locks. */
-extern void give_way_note_statement(void);
+extern void lock_yield_note_statement(void);
 
 /* `query` is about to wait, and has not been started. */
-extern void give_way_begin(QueryDesc *query);
+extern void lock_yield_begin(QueryDesc *query);
 
 /* Call on each wakeup.  Releases the query's locks if the apply worker is waiting for one of them. */
-extern void give_way_if_needed(void);
+extern void lock_yield_if_needed(void);
 
 /* Call after the wait.  Returns true if the query lost its locks and must be replanned (replan.h). */
-extern bool give_way_end(void);
+extern bool lock_yield_end(void);
 
-#endif							/* QUORUM_GIVE_WAY_H */
+#endif							/* QUORUM_LOCK_YIELD_H */

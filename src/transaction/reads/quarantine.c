@@ -31,7 +31,7 @@
 #include "base/util/hook_call.h"
 #include "base/util/relation_name.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/reads/read_barrier.h"
 
 

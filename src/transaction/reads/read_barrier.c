@@ -48,17 +48,17 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/run_sql.h"
-#include "ipc/exact_snapshot.h"
-#include "ipc/position.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/exact_snapshot.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/large_objects.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/large_objects.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/first_snapshot.h"
-#include "transaction/reads/give_way.h"
 #include "transaction/reads/late_barrier.h"
+#include "transaction/reads/lock_yield.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/replan.h"
 
@@ -197,11 +197,11 @@ query_barrier(QueryDesc *query, bool is_required)
 			transaction_check_snapshot(query->snapshot);
 		return;
 	}
-	give_way_begin(query);
+	lock_yield_begin(query);
 	has_waited = statement_wait_for_quorum(READ_ACKNOWLEDGED);
 	if (!has_waited && is_required)
 		report_no_linearizable_read();
-	if (give_way_end() || replan_is_needed())
+	if (lock_yield_end() || replan_is_needed())
 	{
 		renew_query_snapshot(query);	/* the planner may evaluate functions */
 		plan_again(query);
@@ -318,7 +318,7 @@ barrier_start(QueryCall *call)
 		exact_snapshot_report_gap();
 	snapshot_mark_used(call->query->snapshot);
 	if (nesting_level == 0)
-		give_way_note_statement();
+		lock_yield_note_statement();
 	query_goes_on(call);
 }
 
@@ -330,7 +330,7 @@ barrier_run(QueryCall *call)
 	if (nesting_level == 0)
 		unchecked_query = NULL; /* another query may come to be where this one was */
 	if (call->query->plannedstmt->parallelModeNeeded)
-		late_barrier_tell_workers(call->query);
+		late_barrier_inform_workers(call->query);
 	nesting_level++;
 	PG_TRY();
 	{
@@ -383,7 +383,7 @@ run_nested_utility(UtilityCall *call)
 
 	alters_table = IsA(call->statement->utilityStmt, AlterTableStmt);
 	if (nesting_level == 0 && !IsA(call->statement->utilityStmt, TransactionStmt) && !IsA(call->statement->utilityStmt, VariableSetStmt))
-		give_way_note_statement();
+		lock_yield_note_statement();
 	if (nesting_level++ == 0)
 		calling_portal = ActivePortal;
 	PG_TRY();

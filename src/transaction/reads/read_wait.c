@@ -17,13 +17,13 @@
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
-#include "ipc/position.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/read_lease.h"
-#include "ipc/read_round.h"
-#include "ipc/turn.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/reads/read_lease.h"
+#include "ipc/reads/read_round.h"
 #include "transaction/capture/capture.h"
-#include "transaction/reads/give_way.h"
+#include "transaction/reads/lock_yield.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/sessions/refusal.h"
 
@@ -129,7 +129,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		if (state == READER_FAILED)
 			read_round_ask();
 		if (has_waited)
-			give_way_if_needed();
+			lock_yield_if_needed();
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		has_waited = true;
 	}

@@ -26,7 +26,7 @@
 #include "utils/inval.h"
 
 #include "base/util/compat.h"
-#include "ipc/read_round.h"
+#include "ipc/reads/read_round.h"
 #include "transaction/reads/replan.h"
 
 static uint64 known_changes = 0;

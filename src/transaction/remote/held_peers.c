@@ -25,10 +25,10 @@
 #include "utils/timeout.h"
 
 #include "base/util/monotonic_clock.h"
-#include "ipc/position.h"
+#include "ipc/positions/position.h"
 #include "transaction/remote/held_peers.h"
 
-#define PATIENCE_MS 1000
+#define TIMEOUT_MS 1000
 #define CACHE_MS 1000
 
 typedef struct HeldPeer
@@ -133,7 +133,7 @@ reuse_connection(HeldPeer *peer)
 static void
 wait_until_applied(void)
 {
-	int64		deadline = monotonic_us() + (int64) PATIENCE_MS * 1000;
+	int64		deadline = monotonic_us() + (int64) TIMEOUT_MS * 1000;
 	char		sql[64];
 
 	snprintf(sql, sizeof(sql), "SELECT quorum.wait_for(" UINT64_FORMAT "); COMMIT", position_last_committed());

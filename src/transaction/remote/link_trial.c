@@ -20,7 +20,7 @@
 #include "transaction/remote/node_check.h"
 
 #define TRIAL_TIMEOUT_MS 5000
-#define BUSY_PATIENCE_MS 2000
+#define BUSY_TIMEOUT_MS 2000
 #define BUSY_RETRY_MS 200
 
 PG_FUNCTION_INFO_V1(quorum_try_link);
@@ -87,9 +87,9 @@ link_try(const char *conninfo, const char *node_name)
 }
 
 LinkTrial
-link_try_patiently(const char *conninfo, const char *node_name)
+link_try_with_retries(const char *conninfo, const char *node_name)
 {
-	Deadline	deadline = deadline_in_ms(BUSY_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(BUSY_TIMEOUT_MS);
 	LinkTrial	trial = link_try(conninfo, node_name);
 
 	while (trial.result == LOGIN_BUSY && wait_until(deadline, BUSY_RETRY_MS, WAIT_OTHER_NODE))
@@ -130,7 +130,7 @@ quorum_try_link(PG_FUNCTION_ARGS)
 	LinkTrial	trial;
 
 	require_shared_state();
-	trial = link_try_patiently(text_to_cstring(PG_GETARG_TEXT_PP(1)), node_name);
+	trial = link_try_with_retries(text_to_cstring(PG_GETARG_TEXT_PP(1)), node_name);
 
 	/* Without a link that could be lost, alter_node() only warns. */
 	if (trial.result == LOGIN_BUSY && is_linked_to(node_name))

@@ -20,7 +20,7 @@ typedef struct LinkTrial
 extern LinkTrial link_try(const char *conninfo, const char *node_name);
 
 /* The same, but tries again for a moment while the server is busy. */
-extern LinkTrial link_try_patiently(const char *conninfo, const char *node_name);
+extern LinkTrial link_try_with_retries(const char *conninfo, const char *node_name);
 
 /* Reports LOGIN_BUSY, which says nothing about the connection string. */
 extern void link_report_busy(int elevel, const char *node_name, const char *why);

@@ -27,13 +27,13 @@
 /* ---- text ---- */
 
 static const char *
-shown_key(const DoomedTransaction *doomed)
+shown_key(const AbortMark *doomed)
 {
 	return shown_keys_may_show(doomed->relid) ? doomed->key : "";
 }
 
 static void
-describe_lock(const DoomedTransaction *doomed, char *text, Size size)
+describe_lock(const AbortMark *doomed, char *text, Size size)
 {
 	const char *key = shown_key(doomed);
 
@@ -46,15 +46,15 @@ describe_lock(const DoomedTransaction *doomed, char *text, Size size)
 }
 
 void
-doom_message_describe(const DoomedTransaction *doomed, char detail[DOOM_DETAIL_LENGTH])
+doom_message_describe(const AbortMark *doomed, char detail[ABORT_DETAIL_LENGTH])
 {
-	char		lock[DOOMED_KEY_LENGTH + NAMEDATALEN + 30];
+	char		lock[ABORT_MARK_KEY_LENGTH + NAMEDATALEN + 30];
 
 	describe_lock(doomed, lock, sizeof(lock));
 	if (doomed->log_index == 0)
-		snprintf(detail, DOOM_DETAIL_LENGTH, "The transaction held a lock that another node's transaction needs%s. It was not committed.", lock);
+		snprintf(detail, ABORT_DETAIL_LENGTH, "The transaction held a lock that another node's transaction needs%s. It was not committed.", lock);
 	else
-		snprintf(detail, DOOM_DETAIL_LENGTH, "The transaction held a lock that log index %llu, of node \"%s\", needs%s. It was not committed.",
+		snprintf(detail, ABORT_DETAIL_LENGTH, "The transaction held a lock that log index %llu, of node \"%s\", needs%s. It was not committed.",
 				 (unsigned long long) doomed->log_index, doomed->node_name, lock);
 }
 
@@ -68,7 +68,7 @@ doom_message_put(const char *detail)
 }
 
 void
-doom_message_note_conflict(const DoomedTransaction *doomed)
+doom_message_note_conflict(const AbortMark *doomed)
 {
 	Conflict	conflict;
 
@@ -90,13 +90,13 @@ doom_message_note_conflict(const DoomedTransaction *doomed)
 void
 doom_word_message(ErrorData *error)
 {
-	DoomedTransaction doomed;
+	AbortMark	doomed;
 	bool		is_cancelled = error->elevel == ERROR && error->sqlerrcode == ERRCODE_QUERY_CANCELED;
 	bool		is_terminated = error->elevel == FATAL && error->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN;
 
-	if ((is_cancelled || is_terminated) && proposal_own_doom(&doomed))
+	if ((is_cancelled || is_terminated) && abort_mark_get_own(&doomed))
 	{
-		char		detail[DOOM_DETAIL_LENGTH];
+		char		detail[ABORT_DETAIL_LENGTH];
 
 		doom_message_describe(&doomed, detail);
 		error->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
@@ -120,10 +120,10 @@ static void
 look_at_error(void *argument)
 {
 	int			code = geterrcode();
-	DoomedTransaction doomed;
-	char		detail[DOOM_DETAIL_LENGTH];
+	AbortMark	doomed;
+	char		detail[ABORT_DETAIL_LENGTH];
 
-	if ((code != ERRCODE_QUERY_CANCELED && code != ERRCODE_ADMIN_SHUTDOWN) || !errors_are_not_logged() || !proposal_own_doom(&doomed))
+	if ((code != ERRCODE_QUERY_CANCELED && code != ERRCODE_ADMIN_SHUTDOWN) || !errors_are_not_logged() || !abort_mark_get_own(&doomed))
 		return;
 	if (code == ERRCODE_QUERY_CANCELED)
 		idle_abort_cancelled();

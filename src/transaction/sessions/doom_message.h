@@ -8,14 +8,14 @@
 
 #include "postgres.h"
 
-#include "ipc/doomed.h"
+#include "ipc/proposals/abort_marks.h"
 
 /*
  * Formats the reason for DETAIL.  It includes the key only if the client may see it, which is known
  * only until the transaction ends.
  */
-#define DOOM_DETAIL_LENGTH (DOOMED_KEY_LENGTH + 3 * NAMEDATALEN + 200)
-extern void doom_message_describe(const DoomedTransaction *doomed, char detail[DOOM_DETAIL_LENGTH]);
+#define ABORT_DETAIL_LENGTH (ABORT_MARK_KEY_LENGTH + 3 * NAMEDATALEN + 200)
+extern void doom_message_describe(const AbortMark *mark, char detail[ABORT_DETAIL_LENGTH]);
 
 /* Sets the SQLSTATE, detail and hint, inside ereport(). */
 extern int	doom_message_put(const char *detail);
@@ -40,6 +40,6 @@ typedef struct MessageWatch
 extern void doom_message_watch(MessageWatch *watch);
 
 /* Records the aborted transaction in the list of recent conflicts. */
-extern void doom_message_note_conflict(const DoomedTransaction *doomed);
+extern void doom_message_note_conflict(const AbortMark *mark);
 
 #endif							/* QUORUM_DOOM_MESSAGE_H */

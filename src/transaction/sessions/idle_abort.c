@@ -40,7 +40,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
-#include "ipc/doomed.h"
+#include "ipc/proposals/abort_marks.h"
 #include "transaction/sessions/block_end.h"
 #include "transaction/sessions/doom_message.h"
 #include "transaction/sessions/idle_abort.h"
@@ -54,7 +54,7 @@ static bool block_is_lost = false;
 static LocalTransactionId substitute = InvalidLocalTransactionId;
 static bool is_aborting = false;
 static bool block_ends = false;		/* a statement has asked the server to end the block */
-static char reason[DOOM_DETAIL_LENGTH];
+static char reason[ABORT_DETAIL_LENGTH];
 
 
 static bool
@@ -108,12 +108,12 @@ show_aborted_block(void)
 }
 
 static void
-abort_transaction(const DoomedTransaction *doomed)
+abort_transaction(const AbortMark *mark)
 {
 	MemoryContext context = CurrentMemoryContext;
 
 	is_aborting = true;
-	doom_message_describe(doomed, reason);
+	doom_message_describe(mark, reason);
 	while (IsSubTransaction())
 		RollbackAndReleaseCurrentSubTransaction();
 	AbortCurrentTransaction();
@@ -159,37 +159,37 @@ is_locking_a_catalog(void)
 /*
  * Called wherever the server processes this invalidation message or resets all caches.  A
  * transaction that was started only for catch-up or to deliver notifications is never marked for
- * abort.  The lock watcher repeats its signal for as long as the transaction is in the way.
+ * abort.  The lock watcher repeats its signal for as long as the transaction blocks apply.
  */
 static void
 message_arrived(Datum argument, int cache, uint32 hash)
 {
-	DoomedTransaction doomed;
+	AbortMark	mark;
 
-	if (is_aborting || !pq_is_reading_msg() || !proposal_own_doom(&doomed))
+	if (is_aborting || !pq_is_reading_msg() || !abort_mark_get_own(&mark))
 		return;
 	if (IsAbortedTransactionBlockState() || (IsTransactionState() && !is_locking_a_catalog()))
-		abort_transaction(&doomed);
+		abort_transaction(&mark);
 }
 
 /* Canceling a statement rolls back only its savepoint or exception block, so signal again. */
 void
 idle_abort_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id)
 {
-	if (event == SUBXACT_EVENT_ABORT_SUB && !is_aborting && proposal_own_doom(NULL))
+	if (event == SUBXACT_EVENT_ABORT_SUB && !is_aborting && abort_mark_get_own(NULL))
 		session_signal_self();
 }
 
 pg_attribute_hot static void
 end_of_transaction(bool is_aborted)
 {
-	DoomedTransaction doomed;
+	AbortMark	mark;
 
-	if (proposal_take_doom_of_ended(&doomed))
+	if (abort_mark_take_at_end(&mark))
 	{
 		session_signal_settle();
 		if (is_aborted)
-			doom_message_note_conflict(&doomed);
+			doom_message_note_conflict(&mark);
 	}
 	shown_keys_forget();
 	block_is_lost = false;

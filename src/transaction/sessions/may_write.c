@@ -11,7 +11,7 @@
 #include "base/node/former_member.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
-#include "ipc/failover_watch.h"
+#include "ipc/status/failover_watch.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/refusal.h"
 

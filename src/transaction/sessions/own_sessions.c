@@ -31,7 +31,7 @@
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
 #include "base/util/fixed_settings.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "transaction/sessions/own_sessions.h"
 
 static bool is_own_session = false;
@@ -123,7 +123,7 @@ own_sessions_end_login(void)
 	/* That includes superusers.  Any other role could gain by running a function as its owner. */
 	is_of_peer = OidIsValid(MyDatabaseId) && is_peer(GetSessionUserId());
 	if (is_of_peer)
-		owner_rights_watch_session();
+		owner_privileges_watch_session();
 }
 
 /* ---- the catalogs ---- */

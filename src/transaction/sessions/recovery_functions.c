@@ -31,8 +31,8 @@
 #include "base/node/identity.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/sql_functions.h"
-#include "transaction/sessions/passed_over.h"
 #include "transaction/sessions/recovery_functions.h"
+#include "transaction/sessions/report_standby.h"
 #include "transaction/sessions/writer.h"
 
 #define STATE_SETTING "quorum.acts_as_standby"
@@ -79,7 +79,7 @@ static bool
 is_restored_copy(void)
 {
 	return GetXLogReplayRecPtr(NULL) != InvalidXLogRecPtr && !identity_exists() &&
-		!former_member_is_passed_over();
+		!former_member_reports_standby();
 }
 
 static const char *

@@ -1,6 +1,6 @@
 /*
- * passed_over.c
- *	  Decides whether a server without a known write mode is passed over; see the header.
+ * report_standby.c
+ *	  Decides whether a server without a known write mode reports itself as a standby; see the header.
  */
 #include "postgres.h"
 
@@ -28,14 +28,14 @@
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/own_locks.h"
-#include "ipc/office.h"
-#include "ipc/rows_to_keep.h"
-#include "transaction/sessions/passed_over.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/leader_term.h"
+#include "transaction/sessions/report_standby.h"
 
 static bool
 mode_is_published(void)
 {
-	return pg_atomic_read_u32(&OfficeShmem->writes) != OFFICE_WRITES_UNKNOWN;
+	return pg_atomic_read_u32(&LeaderTermShmem->writes) != LEADER_TERM_WRITES_UNKNOWN;
 }
 
 static const FormerMember *
@@ -53,11 +53,11 @@ record_of_database(void)
 }
 
 bool
-former_member_is_passed_over(void)
+former_member_reports_standby(void)
 {
 	const FormerMember *record = record_in_force();
 
-	return record != NULL && record->is_passed_over;
+	return record != NULL && record->must_report_standby;
 }
 
 bool
@@ -66,12 +66,12 @@ database_was_replicated(void)
 	return record_of_database() != NULL;
 }
 
-/* The mode in quorum.write_mode (replica/verify/write_mode.h), or OFFICE_WRITES_UNKNOWN. */
+/* The mode in quorum.write_mode (replica/config/write_mode.h), or LEADER_TERM_WRITES_UNKNOWN. */
 static uint32
 recorded_write_mode(void)
 {
 	Oid			relid = get_relname_relid("write_mode", get_namespace_oid("quorum", true));
-	uint32		mode = OFFICE_WRITES_UNKNOWN;
+	uint32		mode = LEADER_TERM_WRITES_UNKNOWN;
 	Relation	table;
 	SysScanDesc scan;
 
@@ -108,11 +108,11 @@ last_known_write_mode(void)
 }
 
 bool
-database_is_passed_over(void)
+database_reports_standby(void)
 {
 	if (mode_is_published())
 		return false;
-	if (former_member_is_passed_over() && database_was_replicated())
+	if (former_member_reports_standby() && database_was_replicated())
 		return true;
 
 	/* An instance is replicated only in single-primary mode. */

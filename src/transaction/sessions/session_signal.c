@@ -37,7 +37,7 @@
 #include "transaction/sessions/session_signal.h"
 
 #define TRANCHE "pg_quorum_sessions"
-#define SIGNALS_AT_ONCE 3		/* to one backend: SIGUSR1, SIGINT and SIGTERM */
+#define MAX_SIGNALS 3			/* to one backend: SIGUSR1, SIGINT and SIGTERM */
 #define ANY_BACKEND_ID (-1)			/* SendProcSignal() searches by pid */
 
 static LWLock *signal_lock = NULL;
@@ -147,7 +147,7 @@ session_signal_settle(void)
 	LWLockAcquire(signal_lock, LW_SHARED);
 	LWLockRelease(signal_lock);
 	sigemptyset(&none);
-	for (int i = 0; i < SIGNALS_AT_ONCE; i++)
+	for (int i = 0; i < MAX_SIGNALS; i++)
 		(void) sigprocmask(SIG_BLOCK, &none, NULL);
 	QueryCancelPending = false;
 }

@@ -16,9 +16,9 @@ extern const SharedArea session_signal_area;
 /* ---- lock watcher ---- */
 
 /*
- * Aborts a transaction that is marked for abort (ipc/doomed.h), whether its session is idle or
- * running a statement.  Does nothing if it has ended.  May have to be repeated: see
- * proposal_doom().
+ * Aborts a transaction that is marked for abort (ipc/proposals/abort_marks.h), whether its session
+ * is idle or running a statement.  Does nothing if it has ended.  May have to be repeated: see
+ * abort_mark_set().
  */
 extern void session_signal_abort(int pid, VirtualTransactionId transaction);
 

@@ -38,12 +38,12 @@
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/wait.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
 #include "transaction/sessions/stale_rows.h"
 
 #define MARK_DIRECTORY QUORUM_DIRECTORY "/stale_rows"
 #define MARK_LOCK 0x5155		/* a sub-ID that PostgreSQL itself never locks */
-#define PATIENCE_MS 30000
+#define TIMEOUT_MS 30000
 #define POLL_MS 10
 #define START_INTERVAL_MS 1000
 
@@ -223,7 +223,7 @@ try_to_remove(Deadline *next_start)
 static pg_noinline bool
 await_removal(void)
 {
-	Deadline	deadline = deadline_in_ms(PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(TIMEOUT_MS);
 	Deadline	next_start = 0;
 
 	while (is_marked(MyDatabaseId))

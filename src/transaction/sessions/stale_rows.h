@@ -2,9 +2,10 @@
  * stale_rows.h
  *	  Keeps sessions in a tagged database from seeing unlogged rows from before a failover.
  *
- * A failover empties unlogged tables (replica/apply/unlogged_tables.h), but must not visit every
- * database.  So the apply worker only marks each tagged database with a file.  The first session
- * that finds the mark has the tables emptied by a worker, if any has rows, and all others wait.
+ * A failover empties unlogged tables (replica/apply/databases/unlogged_tables.h), but must not
+ * visit every database.  So the apply worker only marks each tagged database with a file.  The
+ * first session that finds the mark has the tables emptied by a worker, if any has rows, and all
+ * others wait.
  */
 #ifndef QUORUM_STALE_ROWS_H
 #define QUORUM_STALE_ROWS_H

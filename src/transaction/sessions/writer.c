@@ -7,7 +7,7 @@
  * transaction_read_only, which other drivers ask.  It also has default_transaction_read_only = on,
  * unless its database, role or client overrides that.  The node looks like a standby, but tables
  * that are not replicated can still be written.  A server that does not know the write mode may give
- * the same two answers (passed_over.h), but its default stays as it is.
+ * the same two answers (report_standby.h), but its default stays as it is.
  *
  * When the node becomes the primary, the session reports that with its next ReadyForQuery, as after
  * a promotion.  When the node stops being the primary, the session is terminated (57P01) as in a
@@ -21,11 +21,11 @@
  * Waiting in the first write instead would hold row locks that the node needs to catch up.
  *
  * Peers, administrators, walsenders and sessions in databases that are not replicated are exempt
- * from these reports and from termination.  They are not exempt from writer_enter_gate(), which
+ * from these reports and from termination.  They are not exempt from writer_begin_precommit(), which
  * applies to every process that writes through the executor.
  *
- * Invariant: transaction_office identifies the leader term that this node held when the
- * transaction's first statement began, or is OFFICE_NONE.
+ * Invariant: transaction_term identifies the leader term that this node held when the
+ * transaction's first statement began, or is NO_LEADER_TERM.
  *
  * Locks: none.
  */
@@ -71,15 +71,15 @@
 #include "base/util/hook_call.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
-#include "ipc/office.h"
-#include "ipc/rows_to_keep.h"
-#include "ipc/turn.h"
+#include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "transaction/sessions/may_write.h"
-#include "transaction/sessions/passed_over.h"
+#include "transaction/sessions/report_standby.h"
 #include "transaction/sessions/stale_rows.h"
 #include "transaction/sessions/writer.h"
 
-#define ELECTION_PATIENCE_MS 3000
+#define ELECTION_WAIT_MS 3000
 #define WAKE_UP_MS 100			/* changes are broadcast, but expiry of valid_until_ms is not */
 
 /* Overrides postgresql.conf, but not the settings of a database, role or client. */
@@ -89,14 +89,14 @@
 static GucShowHook others_show_standby = NULL;
 static GucShowHook others_show_read_only = NULL;
 
-static OfficeSession *session = NULL;	/* NULL if this process is exempt */
+static TermSession *session = NULL;	/* NULL if this process is exempt */
 static bool awaits_tag = false;	/* exempt only as long as its database has no tag */
 static bool configured_read_only = false;	/* the default before we override it */
 static bool overrides_default = false;
 static bool reports_standby = false;	/* what the client was last sent */
 
 static LocalTransactionId seen_transaction = InvalidLocalTransactionId;
-static uint64 transaction_office = OFFICE_NONE;
+static uint64 transaction_term = NO_LEADER_TERM;
 static bool writes_rows = false;
 static bool acts_as_client = false;
 static bool changes_cluster = false;	/* see writer_outlive_change() */
@@ -104,9 +104,9 @@ static bool changes_cluster = false;	/* see writer_outlive_change() */
 /* ---- the state of the leader term ---- */
 
 static bool
-has_one_writer(void)
+is_single_primary(void)
 {
-	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_LEADER;
+	return LeaderTermShmem != NULL && pg_atomic_read_u32(&LeaderTermShmem->writes) == WRITES_LEADER;
 }
 
 /*
@@ -116,8 +116,8 @@ has_one_writer(void)
 static bool
 write_mode_is_unknown(void)
 {
-	return OfficeShmem != NULL &&
-		pg_atomic_read_u32(&OfficeShmem->writes) == OFFICE_WRITES_UNKNOWN && identity_exists();
+	return LeaderTermShmem != NULL &&
+		pg_atomic_read_u32(&LeaderTermShmem->writes) == LEADER_TERM_WRITES_UNKNOWN && identity_exists();
 }
 
 /* A new node learns of no election until its initial sync has ended. */
@@ -135,26 +135,26 @@ is_starting(void)
 	if (write_mode_is_unknown())
 		return *(volatile char *) QuorumShmem->last_error == '\0';
 	pg_read_barrier();			/* the flag was set before the write mode */
-	return pg_atomic_read_u32(&OfficeShmem->awaits_first_quorum) != 0;
+	return pg_atomic_read_u32(&LeaderTermShmem->awaits_first_quorum) != 0;
 }
 
 static void
 wait_for_change(int longest_ms)
 {
-	(void) ConditionVariableTimedSleep(&OfficeShmem->changed, longest_ms, quorum_wait(WAIT_WRITER));
+	(void) ConditionVariableTimedSleep(&LeaderTermShmem->changed, longest_ms, quorum_wait(WAIT_WRITER));
 }
 
 static bool
 writer_is_unknown(void)
 {
-	return is_starting() || (has_one_writer() && pg_atomic_read_u32(&OfficeShmem->is_settled) == 0);
+	return is_starting() || (is_single_primary() && pg_atomic_read_u32(&LeaderTermShmem->is_settled) == 0);
 }
 
 /* The wait is limited, because there may be no quorum. */
 static void
 wait_while(bool (*condition) (void))
 {
-	Deadline	deadline = deadline_in_ms(ELECTION_PATIENCE_MS);
+	Deadline	deadline = deadline_in_ms(ELECTION_WAIT_MS);
 
 	while (condition() && !is_in_initial_sync() && !deadline_has_passed(deadline))
 		wait_for_change(WAKE_UP_MS);
@@ -176,8 +176,8 @@ writer_await_start(void)
 static bool
 term_is_overdue(void)
 {
-	return transaction_office != OFFICE_NONE && pg_atomic_read_u64(&OfficeShmem->held_index) == transaction_office &&
-		office_now_ms() > pg_atomic_read_u64(&OfficeShmem->valid_until_ms);
+	return transaction_term != NO_LEADER_TERM && pg_atomic_read_u64(&LeaderTermShmem->held_index) == transaction_term &&
+		leader_term_now_ms() > pg_atomic_read_u64(&LeaderTermShmem->valid_until_ms);
 }
 
 /*
@@ -268,14 +268,14 @@ bool
 writer_reports_standby(void)
 {
 	VirtualTransactionId leader;
-	OfficeSession *slot;
+	TermSession *slot;
 
-	if (!IsParallelWorker() || OfficeShmem == NULL || MyProc->lockGroupLeader == NULL)
+	if (!IsParallelWorker() || LeaderTermShmem == NULL || MyProc->lockGroupLeader == NULL)
 		return is_reader();
 
 	/* A parallel worker answers for its session, which has not taken its slot if it is exempt. */
 	GET_VXID_FROM_PGPROC(leader, *MyProc->lockGroupLeader);
-	slot = &OfficeShmem->sessions[VXID_BACKEND_ID(leader)];
+	slot = &LeaderTermShmem->sessions[VXID_BACKEND_ID(leader)];
 	return pg_atomic_read_u32(&slot->pid) == (uint32) MyProc->lockGroupLeader->pid &&
 		pg_atomic_read_u32(&slot->may_write) == 0;
 }
@@ -333,29 +333,29 @@ read_held_term(bool as_writer)
 	if (session != NULL && as_writer)
 		pg_atomic_write_u32(&session->may_write, 1);
 	pg_memory_barrier();
-	held = pg_atomic_read_u64(&OfficeShmem->held_index);
-	if (session != NULL && as_writer && held == OFFICE_NONE)
+	held = pg_atomic_read_u64(&LeaderTermShmem->held_index);
+	if (session != NULL && as_writer && held == NO_LEADER_TERM)
 		pg_atomic_write_u32(&session->may_write, 0);
 	return held;
 }
 
 /* Does the node look like a standby although it is no follower in single-primary mode? */
 static bool
-is_passed_over(void)
+must_report_standby(void)
 {
 	/* Without access to the catalogs, as during authentication, the decision is left for later. */
 	if (!OidIsValid(MyDatabaseId) || !IsTransactionState())
 		return true;
 
 	/* The mode is read last, because the consensus worker may publish it at any moment. */
-	return database_is_passed_over() || has_one_writer();
+	return database_reports_standby() || is_single_primary();
 }
 
 /* For a session that is not marked as a writer, while the node is not in single-primary mode. */
 static void
-write_unless_passed_over(void)
+write_unless_standby(void)
 {
-	if (writer_is_each_node() || !is_passed_over())
+	if (writer_is_multi_primary() || !must_report_standby())
 		pg_atomic_write_u32(&session->may_write, 1);
 	report_role(false);
 }
@@ -369,7 +369,7 @@ end_if_outdated(void)
 {
 	if (session == NULL || pg_atomic_read_u32(&session->outdated_pid) != (uint32) MyProcPid)
 		return;
-	office_end_session(session, MyProcPid);
+	leader_term_end_session(session, MyProcPid);
 	CHECK_FOR_INTERRUPTS();
 }
 
@@ -377,7 +377,7 @@ static void
 leave_session(int code, Datum argument)
 {
 	pg_atomic_write_u32(&session->may_write, 0);
-	pg_atomic_write_u32(&session->in_gate, 0);
+	pg_atomic_write_u32(&session->in_precommit, 0);
 	pg_atomic_write_u32(&session->pid, 0);
 }
 
@@ -386,16 +386,16 @@ enter_session(void)
 {
 	wait_for_election();
 	awaits_tag = false;
-	session = &OfficeShmem->sessions[MyBackendId];
+	session = &LeaderTermShmem->sessions[MyBackendId];
 	pg_atomic_write_u32(&session->may_write, 0);
-	pg_atomic_write_u32(&session->in_gate, 0);
+	pg_atomic_write_u32(&session->in_precommit, 0);
 	pg_atomic_write_u32(&session->pid, (uint32) MyProcPid);
 	on_shmem_exit(leave_session, (Datum) 0);
 	configured_read_only = DefaultXactReadOnly;
-	if (!has_one_writer())
-		write_unless_passed_over();
+	if (!is_single_primary())
+		write_unless_standby();
 	else
-		report_role(read_held_term(true) == OFFICE_NONE);
+		report_role(read_held_term(true) == NO_LEADER_TERM);
 }
 
 /*
@@ -408,7 +408,7 @@ enter_open_session(void)
 	enter_session();
 	if (!is_reader())
 		return;
-	office_end_session(session, MyProcPid);
+	leader_term_end_session(session, MyProcPid);
 	CHECK_FOR_INTERRUPTS();
 }
 
@@ -423,25 +423,25 @@ transaction_begins(void)
 	end_if_outdated();
 	was_reader = is_reader();
 	if (unlikely(reports_standby) && !was_reader)
-		report_role(false);		/* after office_admit_sessions() */
+		report_role(false);		/* after leader_term_admit_sessions() */
 	seen_transaction = LOCAL_XID(MyProc);
-	transaction_office = OFFICE_NONE;
-	if (!has_one_writer())
+	transaction_term = NO_LEADER_TERM;
+	if (!is_single_primary())
 	{
 		if (was_reader)
-			write_unless_passed_over();
+			write_unless_standby();
 		return;
 	}
-	if (session != NULL && !was_reader && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
+	if (session != NULL && !was_reader && pg_atomic_read_u64(&LeaderTermShmem->held_index) == NO_LEADER_TERM)
 		wait_for_election();	/* this node may be starting a new term */
-	transaction_office = read_held_term(!was_reader);
-	if (transaction_office != OFFICE_NONE)
+	transaction_term = read_held_term(!was_reader);
+	if (transaction_term != NO_LEADER_TERM)
 		own_database_check_name();	/* the session may be from the time when this node was a follower */
 	if (was_reader)
 	{
-		if (transaction_office != OFFICE_NONE)
+		if (transaction_term != NO_LEADER_TERM)
 			pg_atomic_write_u32(&session->may_write, 1);
-		report_role(transaction_office == OFFICE_NONE);
+		report_role(transaction_term == NO_LEADER_TERM);
 	}
 
 	/* This follows the look at the term, because rows become stale before a term begins. */
@@ -471,11 +471,11 @@ writer_act_as_client(void)
 pg_attribute_hot static void
 statement_begins(void)
 {
-	if (OfficeShmem == NULL || IsParallelWorker() || MyProc == NULL || is_own_worker())
+	if (LeaderTermShmem == NULL || IsParallelWorker() || MyProc == NULL || is_own_worker())
 		return;
 	if (seen_transaction != LOCAL_XID(MyProc))
 		transaction_begins();
-	if (transaction_office != OFFICE_NONE)
+	if (transaction_term != NO_LEADER_TERM)
 		wait_for_renewal();
 }
 
@@ -516,18 +516,18 @@ refuse_where_none_writes(const char *database)
 {
 	if (strcmp(database, quorum_database) == 0 || (instance_is_replicated() && database_exists(database)))
 		wait_for_election();
-	if ((has_one_writer() || write_mode_is_unknown()) && pg_atomic_read_u64(&OfficeShmem->held_index) == OFFICE_NONE)
+	if ((is_single_primary() || write_mode_is_unknown()) && pg_atomic_read_u64(&LeaderTermShmem->held_index) == NO_LEADER_TERM)
 		refuse_login();
 }
 
 void
 writer_note_login(Port *port, int status)
 {
-	if (status != STATUS_OK || am_walsender || OfficeShmem == NULL)
+	if (status != STATUS_OK || am_walsender || LeaderTermShmem == NULL)
 		return;
-	if ((has_one_writer() || write_mode_is_unknown()) && has_role(port->user_name, WRITER_ROLE))
+	if ((is_single_primary() || write_mode_is_unknown()) && has_role(port->user_name, WRITER_ROLE))
 		refuse_where_none_writes(port->database_name);
-	if (former_member_is_passed_over() && has_role(port->user_name, WRITER_ROLE))
+	if (former_member_reports_standby() && has_role(port->user_name, WRITER_ROLE))
 		refuse_login();
 	if (has_role(port->user_name, "quorum_peer") || has_role(port->user_name, "quorum_admin"))
 		return;
@@ -542,8 +542,8 @@ writer_end_login(void)
 {
 	if (awaits_tag && (own_database_tag() != 0 || database_was_replicated()))
 		enter_session();
-	else if (is_reader() && !has_one_writer())
-		write_unless_passed_over();
+	else if (is_reader() && !is_single_primary())
+		write_unless_standby();
 	if (is_reader() && has_role(MyProcPort->user_name, WRITER_ROLE))
 		refuse_login();
 	if (own_database_tag() == 0)
@@ -562,7 +562,7 @@ check_written_tables(const QueryDesc *query)
 {
 	ListCell   *cell;
 
-	if (!XactReadOnly || !has_one_writer() || transaction_office != OFFICE_NONE || session == NULL)
+	if (!XactReadOnly || !is_single_primary() || transaction_term != NO_LEADER_TERM || session == NULL)
 		return;
 	foreach(cell, query->plannedstmt->resultRelations)
 	{
@@ -576,7 +576,7 @@ check_written_tables(const QueryDesc *query)
 void
 writer_check_channel(const char *statement)
 {
-	if (session != NULL && has_one_writer() && transaction_office == OFFICE_NONE)
+	if (session != NULL && is_single_primary() && transaction_term == NO_LEADER_TERM)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("%s is for the leader, where listeners and notifications meet, and this "
@@ -620,7 +620,7 @@ writer_check(void)
 	if (writes_rows)
 		return;
 	statement_begins();			/* logical replication bypasses ExecutorStart */
-	if (has_one_writer() && transaction_office == OFFICE_NONE)
+	if (is_single_primary() && transaction_term == NO_LEADER_TERM)
 		report_not_writer();
 	writes_rows = true;
 }
@@ -631,46 +631,46 @@ writer_check(void)
  * *base.
  */
 bool
-writer_enter_gate(uint64 *base)
+writer_begin_precommit(uint64 *base)
 {
 	*base = turn_applied_index();
 	pg_memory_barrier();
 	if (!writes_rows || log_format_in_force() < LOG_FORMAT_ONE_WRITER)
 		return false;
-	if (!has_one_writer())
+	if (!is_single_primary())
 		return true;
 	if (session != NULL)
-		pg_atomic_write_u32(&session->in_gate, 1);
+		pg_atomic_write_u32(&session->in_precommit, 1);
 	pg_memory_barrier();
-	if (transaction_office == OFFICE_NONE || pg_atomic_read_u64(&OfficeShmem->held_index) != transaction_office ||
-		pg_atomic_read_u64(&OfficeShmem->opened_index) != transaction_office)
+	if (transaction_term == NO_LEADER_TERM || pg_atomic_read_u64(&LeaderTermShmem->held_index) != transaction_term ||
+		pg_atomic_read_u64(&LeaderTermShmem->opened_index) != transaction_term)
 		writer_report_change();
 	return true;
 }
 
 void
-writer_give_up(void)
+writer_abandon_commit(void)
 {
-	if (writes_rows && has_one_writer())
-		office_void(transaction_office);
+	if (writes_rows && is_single_primary())
+		leader_term_invalidate(transaction_term);
 }
 
 pg_attribute_hot bool
-writer_is_one(void)
+writer_is_single_primary(void)
 {
-	return has_one_writer() && transaction_office != OFFICE_NONE;
+	return is_single_primary() && transaction_term != NO_LEADER_TERM;
 }
 
 uint64
 writer_term(void)
 {
-	return writer_is_one() ? transaction_office : OFFICE_NONE;
+	return writer_is_single_primary() ? transaction_term : NO_LEADER_TERM;
 }
 
 bool
-writer_is_each_node(void)
+writer_is_multi_primary(void)
 {
-	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_ANY;
+	return LeaderTermShmem != NULL && pg_atomic_read_u32(&LeaderTermShmem->writes) == WRITES_ANY;
 }
 
 void
@@ -678,16 +678,16 @@ writer_outlive_change(void)
 {
 	changes_cluster = true;
 	if (session != NULL)
-		pg_atomic_write_u32(&session->in_gate, 1);
+		pg_atomic_write_u32(&session->in_precommit, 1);
 }
 
 pg_attribute_hot void
-writer_leave_gate(void)
+writer_end_precommit(void)
 {
 	writes_rows = false;
 	changes_cluster = false;
 	if (session != NULL)
-		pg_atomic_write_u32(&session->in_gate, 0);
+		pg_atomic_write_u32(&session->in_precommit, 0);
 }
 
 /* ---- the end of a session ---- */
@@ -695,7 +695,7 @@ writer_leave_gate(void)
 void
 writer_word_message(ErrorData *error)
 {
-	if (error->elevel == FATAL && error->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && session != NULL && has_one_writer() &&
+	if (error->elevel == FATAL && error->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && session != NULL && is_single_primary() &&
 		pg_atomic_read_u32(&session->may_write) == 0 && pg_atomic_read_u32(&session->pid) == 0)
 	{
 		error->message = MemoryContextStrdup(error->assoc_context,

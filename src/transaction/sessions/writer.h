@@ -1,7 +1,8 @@
 /*
  * writer.h
- *	  Single-primary mode (ipc/office.h): what a session reports about the primary, and whether its
- *	  transaction may commit.  Runs in every process that writes through the executor.
+ *	  Single-primary mode (ipc/proposals/leader_term.h): what a session reports about the primary,
+ *	  and whether its transaction may commit.  Runs in every process that writes through the
+ *	  executor.
  */
 #ifndef QUORUM_WRITER_H
 #define QUORUM_WRITER_H
@@ -22,7 +23,7 @@ extern bool writer_reports_standby(void);
 extern void writer_await_start(void);
 
 /* Is the cluster in single-primary mode, and was this node the primary when the transaction began? */
-extern bool writer_is_one(void);
+extern bool writer_is_single_primary(void);
 
 /* For a worker of ours that is going to propose transactions, as a client does. */
 extern void writer_act_as_client(void);
@@ -31,7 +32,7 @@ extern void writer_act_as_client(void);
 extern uint64 writer_term(void);
 
 /* Is the cluster in multi-primary mode? */
-extern bool writer_is_each_node(void);
+extern bool writer_is_multi_primary(void);
 
 /*
  * Call before the transaction's first change to a replicated row.  In single-primary mode, raises
@@ -46,13 +47,13 @@ extern void writer_check(void);
 extern void writer_check_channel(const char *statement);
 
 /*
- * Call before the transaction is proposed.  Returns true if its write set must list OFFICE_KEY as
+ * Call before the transaction is proposed.  Returns true if its write set must list LEADER_TERM_KEY as
  * read at index *base.  Raises SQLSTATE 40001 if the primary has changed since it began.
  */
-extern bool writer_enter_gate(uint64 *base);
+extern bool writer_begin_precommit(uint64 *base);
 
 /* Call when a proposed transaction is abandoned, so that its locks no longer protect it. */
-extern void writer_give_up(void);
+extern void writer_abandon_commit(void);
 
 /* This session's request may change the primary.  Defers its termination until the transaction ends. */
 extern void writer_outlive_change(void);
@@ -64,7 +65,7 @@ extern void writer_end_login(void);
 extern void writer_xact(XactEvent event);
 
 /* At the end of the transaction. */
-extern void writer_leave_gate(void);
+extern void writer_end_precommit(void);
 
 /* Raises SQLSTATE 40001 because the primary has changed. */
 pg_noreturn extern void writer_report_change(void);

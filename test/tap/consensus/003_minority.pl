@@ -17,7 +17,7 @@ $cluster->wait_applied;
 # A single primary that steps down ends its sessions.
 my $refusal = $cluster->is_whole_server ? qr/^(?:25006|57P01)$/ : qr/^25006$/;
 
-# In single-primary mode a write first waits up to three seconds for an election (ELECTION_PATIENCE_MS).
+# In single-primary mode a write first waits up to three seconds for an election (ELECTION_WAIT_MS).
 my $limit = $cluster->is_whole_server ? 5 : 2;
 
 # Once with the leader as the one that is left, once with a follower.

@@ -1,4 +1,4 @@
-# While commits come close behind each other the consensus worker polls, and so does a session that is alone (src/ipc/polling.h).  Both hear all that they would hear
+# While commits come close behind each other the consensus worker polls, and so does a session that is alone (src/ipc/proposals/polling.h).  Both hear all that they would hear
 # asleep, and both go to sleep when their time is over.  The nodes' clock is held, so the machine's speed decides nothing.
 use strict;
 use warnings;

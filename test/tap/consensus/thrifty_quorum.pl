@@ -1,5 +1,5 @@
 # Tier: long
-# Where one node takes the writes, its commits may ask a quorum first, and the third node a moment later (src/consensus/core/thrift.c).  No commit waits for a node that
+# Where one node takes the writes, its commits may ask a quorum first, and the third node a moment later (src/consensus/core/thrifty.c).  No commit waits for a node that
 # stands still, whichever it is; readers on each node see what was acknowledged; and nothing of that is lost with the leader.
 use strict;
 use warnings;

@@ -199,7 +199,7 @@ is($writer->query('SET ROLE everywhere; SET quorum.confirm_ddl = off')->{sqlstat
 # ---- wrong bytes in requests and answers
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build_module('fuzz_confirmations', '-Wl,-Bsymbolic', "-I$sources",
-	map { "$sources/log/entries/$_.c" } 'confirmation', 'piece');
+	map { "$sources/log/entries/$_.c" } 'confirmation', 'chunk');
 my $seed = $ENV{FUZZ_SEED} || 1 + int(rand(1_000_000_000));
 like($writer->sql("CREATE FUNCTION fuzz_confirmations(bigint) RETURNS text LANGUAGE c AS '$module'; SELECT fuzz_confirmations($seed)"),
 	qr/^[1-9]\d* [1-9]\d* [1-9]\d*$/, "damaged requests and answers are read within their bounds, or rejected (FUZZ_SEED=$seed)");

@@ -2,7 +2,7 @@
  * confirm_request.c
  *	  Serves the requests to confirm a transaction with DDL; see confirm_request.h.
  *
- * A streaming worker is the better way (ahead_worker.c): the DDL runs once, the log goes on, and
+ * A streaming worker is the better way (streaming_worker.c): the DDL runs once, the log goes on, and
  * what was checked is what commits.  But it can be aborted, and only long work waits for a worker
  * slot.  The fallback is a dry run by the apply worker, to which local transactions have to yield.
  *
@@ -15,13 +15,13 @@
 
 #include "utils/memutils.h"
 
-#include "ipc/open_requests.h"
-#include "ipc/proposal_queue.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/proposals/proposal_queue.h"
 #include "log/entries/entry_database.h"
-#include "replica/apply/ahead.h"
-#include "replica/apply/confirm_request.h"
-#include "replica/apply/dry_run.h"
-#include "replica/apply/rounds.h"
+#include "replica/apply/confirm/confirm_request.h"
+#include "replica/apply/confirm/dry_run.h"
+#include "replica/apply/databases/rounds.h"
+#include "replica/apply/streaming/streaming_apply.h"
 #include "transaction/sessions/writer.h"
 
 typedef struct Served
@@ -70,7 +70,7 @@ confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
 	return confirm_request_read(item, request) &&
 		item->origin != QuorumShmem->identity.node_id && !QuorumShmem->identity.is_witness &&
 		confirm_request_names(request, QuorumShmem->identity.node_id) &&
-		open_requests_contain(request->pieces.piece_group);
+		open_requests_contain(request->chunks.piece_group);
 }
 
 /*
@@ -81,7 +81,7 @@ confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
 bool
 confirm_request_is_for_streaming(const ConfirmRequest *request)
 {
-	return confirm_request_names(request, QuorumShmem->identity.node_id) && !writer_is_each_node() &&
+	return confirm_request_names(request, QuorumShmem->identity.node_id) && !writer_is_multi_primary() &&
 		pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0;
 }
 
@@ -89,17 +89,17 @@ confirm_request_is_for_streaming(const ConfirmRequest *request)
 static bool
 leave_to_streaming_worker(const LogItem *item, const ConfirmRequest *request, uint32 tag, Served *served)
 {
-	uint64		group = request->pieces.piece_group;
+	uint64		group = request->chunks.piece_group;
 
 	if (!confirm_request_is_for_streaming(request))
 	{
-		ahead_cancel(item, group);	/* it may hold the rows of a large transaction */
+		streaming_cancel(item, group);	/* it may hold the rows of a large transaction */
 		return false;
 	}
 	if (!served->was_streamed)
-		ahead_start(item, group, tag, request->is_long);
+		streaming_start(item, group, tag, request->is_long);
 	served->was_streamed = true;
-	return ahead_is_started(item, group);
+	return streaming_is_started(item, group);
 }
 
 /* As a note, because the apply worker must not wait for a slot: those who hold one wait for it. */
@@ -120,13 +120,13 @@ tag_of_request(const ConfirmRequest *request)
 {
 	LogItem		chunk;
 
-	return chosen_log_try_read_item(request->pieces.newest_pieces[0], &chunk) ? entry_database_tag(&chunk) : 0;
+	return chosen_log_try_read_item(request->chunks.newest_pieces[0], &chunk) ? entry_database_tag(&chunk) : 0;
 }
 
 void
 confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 {
-	Served	   *served = served_of(request->pieces.piece_group);
+	Served	   *served = served_of(request->chunks.piece_group);
 
 	if (!served->has_answer)
 	{
@@ -135,7 +135,7 @@ confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 		if (leave_to_streaming_worker(item, request, tag, served))
 			return;
 		served->has_answer = tag == 0 ? dry_run(item, request, &served->answer) :
-			round_dry_run(tag, item, request->pieces.piece_group, &served->answer);
+			round_dry_run(tag, item, request->chunks.piece_group, &served->answer);
 	}
 	if (served->has_answer)
 		confirm_send_answer(&served->answer);

@@ -18,17 +18,17 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/worker_step.h"
-#include "ipc/known_nodes.h"
-#include "ipc/open_requests.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/status/known_nodes.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
-#include "replica/apply/dry_run.h"
-#include "replica/apply/key_compression.h"
-#include "replica/apply/lock_checks.h"
-#include "replica/apply/piece_reader.h"
-#include "replica/apply/tentative.h"
+#include "replica/apply/chunk_reader.h"
+#include "replica/apply/confirm/dry_run.h"
+#include "replica/apply/confirm/tentative.h"
+#include "replica/apply/errors/key_compression.h"
+#include "replica/apply/locks/lock_checks.h"
 #include "tables/current_entry.h"
 #include "tables/own_indexes.h"
 #include "transaction/sessions/writer.h"
@@ -47,7 +47,7 @@ is_obsolete(uint32 origin, uint64 group)
 
 	/* A new leader begins its term only after it has applied the log, so look at the election. */
 	return !open_requests_contain(group) || known_node_is_lost(origin) ||
-		(!writer_is_each_node() && leader != 0 && leader != origin);
+		(!writer_is_multi_primary() && leader != 0 && leader != origin);
 }
 
 bool
@@ -59,16 +59,16 @@ dry_run_is_obsolete(void)
 static void
 apply_changes(const LogItem *item, const ConfirmRequest *request)
 {
-	PieceReader pieces;
+	ChunkReader chunks;
 	WriteSetReader change;
 
 	worker_begin_transaction();
 	apply_note_entry(item->index, item->origin);
 	tentative_begin();
-	piece_reader_begin(&pieces, &request->pieces);
-	while (piece_reader_next(&pieces, &change))
+	chunk_reader_begin(&chunks, &request->chunks);
+	while (chunk_reader_next(&chunks, &change))
 		if (!tentative_must_defer(&change))
-			apply_perform_changes(&change, item->index, item->origin);
+			apply_all_changes(&change, item->index, item->origin);
 	tentative_check();
 	PopActiveSnapshot();
 }
@@ -88,10 +88,10 @@ attempt(const LogItem *item, const ConfirmRequest *request)
 	MemoryContext context = CurrentMemoryContext;
 	ErrorData  *volatile error = NULL;
 
-	owner_rights_forget_failed_function();
+	owner_privileges_forget_failed_function();
 	PG_TRY();
 	{
-		set_running(item->origin, request->pieces.piece_group);
+		set_running(item->origin, request->chunks.piece_group);
 		apply_changes(item, request);
 		HOLD_INTERRUPTS();
 	}
@@ -117,8 +117,8 @@ static bool
 was_canceled(const ErrorData *error, const LogItem *item, const ConfirmRequest *request)
 {
 	return error->sqlerrcode == ERRCODE_QUERY_CANCELED &&
-		(!OidIsValid(owner_rights_failed_function()) ||
-		 is_obsolete(item->origin, request->pieces.piece_group));
+		(!OidIsValid(owner_privileges_failed_function()) ||
+		 is_obsolete(item->origin, request->chunks.piece_group));
 }
 
 /* Retries where ordinary apply would, so that nothing is refused that it could apply. */
@@ -150,19 +150,19 @@ dry_run(const LogItem *item, const ConfirmRequest *request, ConfirmAnswer *answe
 	ErrorData  *error;
 	bool		has_answer;
 
-	if (is_obsolete(item->origin, request->pieces.piece_group))
+	if (is_obsolete(item->origin, request->chunks.piece_group))
 		return false;
 	pgstat_report_activity(STATE_RUNNING, "dry run of a transaction with DDL");
 	lock_checks_start();
 	error = attempt_with_retries(item, request);
 	has_answer = error == NULL || !was_canceled(error, item, request);
-	answer->group = request->pieces.piece_group;
+	answer->group = request->chunks.piece_group;
 	answer->outcome = CONFIRM_APPLIED;
 	if (error != NULL)
 		tentative_refuse(answer, error);
 
-	/* The transaction may never commit, and then no index has to be given up for its rows. */
+	/* The transaction may never commit, and then no index has to be invalidated for its rows. */
 	own_indexes_forget_blame();
-	owner_rights_forget_failed_function();
+	owner_privileges_forget_failed_function();
 	return has_answer;
 }

@@ -12,12 +12,12 @@
 
 #include "commands/sequence.h"
 
-#include "ipc/position.h"
+#include "ipc/positions/position.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequence_place.h"
 #include "replica/apply/apply.h"
-#include "replica/apply/public_error.h"
-#include "replica/apply/tentative.h"
+#include "replica/apply/confirm/tentative.h"
+#include "replica/apply/errors/public_error.h"
 #include "tables/apply_internal.h"
 
 void

@@ -22,19 +22,19 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/workers.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
-#include "ipc/database_turn.h"
-#include "ipc/position.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/positions/position.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
 #include "replica/apply/batch.h"
-#include "replica/apply/dry_run.h"
-#include "replica/apply/key_compression.h"
-#include "replica/apply/lock_checks.h"
-#include "replica/apply/parallel_apply.h"
-#include "replica/apply/public_error.h"
+#include "replica/apply/confirm/dry_run.h"
+#include "replica/apply/errors/key_compression.h"
+#include "replica/apply/errors/public_error.h"
+#include "replica/apply/locks/lock_checks.h"
+#include "replica/apply/parallel/parallel_apply.h"
 #include "replica/resync/snapshot.h"
 #include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
@@ -200,7 +200,7 @@ try_task(DatabaseTask *task, MemoryContext context)
 		else
 			note_error(task, error);
 		apply_note_entry(0, 0);
-		owner_rights_forget_failed_function();
+		owner_privileges_forget_failed_function();
 		QueryCancelPending = false;
 		RESUME_INTERRUPTS();
 	}
@@ -225,7 +225,7 @@ await_task(void)
 	DatabaseTask *task;
 
 	lock_checks_mute(true);
-	task = database_turn_await();
+	task = database_task_await();
 	lock_checks_mute(false);
 	return task;
 }
@@ -237,7 +237,7 @@ quorum_database_worker_main(Datum argument)
 	DatabaseTask *task;
 
 	worker_accept_signals();
-	if (!database_turn_attach(argument))
+	if (!database_worker_attach(argument))
 		return;
 	apply_process_start();
 	apply_let_lock_watcher_come_first();
@@ -252,7 +252,7 @@ quorum_database_worker_main(Datum argument)
 		pgstat_report_activity(STATE_RUNNING, "applying the log");
 		while (!try_task(task, context))
 			CHECK_FOR_INTERRUPTS();
-		database_turn_return();
+		database_task_finish();
 		pgstat_report_activity(STATE_IDLE, NULL);
 		worker_assert_holds_nothing();
 		MemoryContextSwitchTo(TopMemoryContext);

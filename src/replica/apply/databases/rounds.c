@@ -13,15 +13,15 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/util/wait.h"
-#include "ipc/position.h"
-#include "ipc/turn.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/entry_database.h"
-#include "replica/apply/ahead.h"
 #include "replica/apply/batch.h"
-#include "replica/apply/confirm_request.h"
-#include "replica/apply/lock_checks.h"
-#include "replica/apply/rounds.h"
+#include "replica/apply/confirm/confirm_request.h"
+#include "replica/apply/databases/rounds.h"
+#include "replica/apply/locks/lock_checks.h"
+#include "replica/apply/streaming/streaming_apply.h"
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
 
@@ -97,24 +97,24 @@ round_find_database(uint32 tag)
 	return find_database(tag, &database) && !database.is_dropped ? database.oid : InvalidOid;
 }
 
-static LendOutcome
-lend_turn(void)
+static TaskOutcome
+try_to_delegate(void)
 {
-	LendOutcome outcome;
+	TaskOutcome outcome;
 
 	lock_checks_stop();			/* the database worker has its own timer */
-	outcome = database_turn_lend();
+	outcome = database_task_run();
 
-	/* Some other worker has taken the slot that was left for apply (ipc/worker_slots.h). */
-	if (outcome == LEND_NO_SLOT && ahead_free_a_process())
-		outcome = database_turn_lend();
+	/* Some other worker has taken the slot that was left for apply (ipc/apply/worker_slots.h). */
+	if (outcome == TASK_NO_SLOT && streaming_evict_busy())
+		outcome = database_task_run();
 	return outcome;
 }
 
-LendOutcome
-rounds_lend_for_copy(void)
+TaskOutcome
+rounds_run_copy_task(void)
 {
-	LendOutcome outcome = lend_turn();
+	TaskOutcome outcome = try_to_delegate();
 
 	lock_checks_start();
 	return outcome;
@@ -122,17 +122,17 @@ rounds_lend_for_copy(void)
 
 /* Returns when the task has succeeded. */
 static void
-lend(const DatabaseTask *task)
+delegate(const DatabaseTask *task)
 {
 	const char *name = NameStr(task->database_name);
-	LendOutcome outcome = lend_turn();
+	TaskOutcome outcome = try_to_delegate();
 
-	if (outcome == LEND_NO_SLOT)
+	if (outcome == TASK_NO_SLOT)
 		fail(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED,
 			 psprintf("database \"%s\": no background worker is free. Raise max_worker_processes, and "
 					  "restart the server.", name));
-	exits = outcome == LEND_WORKER_EXITED ? exits + 1 : 0;
-	if (outcome != LEND_RETURNED)
+	exits = outcome == TASK_WORKER_EXITED ? exits + 1 : 0;
+	if (outcome != TASK_FINISHED)
 		fail(exits < MOST_EXITS ? ERRCODE_ADMIN_SHUTDOWN : ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 			 psprintf("database \"%s\", entry " UINT64_FORMAT ": its worker has exited. See the server log.",
 					  name, task->indexes[0]));
@@ -154,10 +154,10 @@ round_dry_run(uint32 tag, const LogItem *item, uint64 group, ConfirmAnswer *answ
 		confirm_answer_refuse(answer, ERRCODE_UNDEFINED_DATABASE, "its database does not exist", NULL);
 		return true;
 	}
-	task = database_turn_new_task(TASK_DRY_RUN, database.oid, NameStr(database.name));
+	task = database_task_new(TASK_DRY_RUN, database.oid, NameStr(database.name));
 	task->name_was_taken = apply_name_was_taken;
 	task->indexes[task->count++] = round_end = item->index;
-	lend(task);
+	delegate(task);
 	*answer = task->answer;
 	return task->has_answer;
 }
@@ -207,7 +207,7 @@ apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_ind
 		fail(ERRCODE_UNDEFINED_DATABASE,
 			 psprintf("entry " UINT64_FORMAT ": its database, with tag %u, does not exist on this node",
 					  first_index, tag));
-	task = database_turn_new_task(TASK_APPLY, database.oid, NameStr(database.name));
+	task = database_task_new(TASK_APPLY, database.oid, NameStr(database.name));
 	task->name_was_taken = apply_name_was_taken;
 	task->failed_index = failed_index;
 	task->may_be_parallel = may_be_parallel;
@@ -218,7 +218,7 @@ apply_in_database(uint64 first_index, uint32 *tags, int count, uint64 failed_ind
 			tags[i] = 0;
 		}
 	if (!database.is_dropped)
-		lend(task);
+		delegate(task);
 }
 
 /* A usual round of cheap entries is over before parallel workers would have paid for their start. */
@@ -279,9 +279,9 @@ rounds_yield_to_index_builder(void)
 static bool
 survey_database(const TaggedDatabase *database, uint64 applied_index, uint64 *highest)
 {
-	const DatabaseTask *task = database_turn_new_task(TASK_SURVEY, database->oid, NameStr(database->name));
+	const DatabaseTask *task = database_task_new(TASK_SURVEY, database->oid, NameStr(database->name));
 
-	if (database_turn_lend() != LEND_RETURNED || !task->has_answer)
+	if (database_task_run() != TASK_FINISHED || !task->has_answer)
 		return false;
 
 	/*

@@ -3,10 +3,10 @@
  *	  How the apply worker has the entries of tagged databases applied (base/catalog/instance.h).
  *
  * Rows of different databases commute.  So the apply worker takes a stretch of the chosen log, the
- * round, and gives each tagged database all of its entries as one task (ipc/database_turn.h).  Then it
- * applies those of the home database, moves the home position row past the round, and advances the
- * applied index.  An entry that may use shared catalogs is a round of its own.  Each database decides
- * for itself whether its share is worth parallel apply (parallel_apply.h).
+ * round, and gives each tagged database all of its entries as one task (ipc/apply/database_tasks.h).
+ * Then it applies those of the home database, moves the home position row past the round, and advances
+ * the applied index.  An entry that may use shared catalogs is a round of its own.  Each database
+ * decides for itself whether its share is worth parallel apply (parallel_apply.h).
  *
  * After a crash or an error the round is repeated, and each database skips what its own position
  * rows show.
@@ -18,7 +18,7 @@
 
 #include "postgres.h"
 
-#include "ipc/database_turn.h"
+#include "ipc/apply/database_tasks.h"
 
 /* Is there an entry of a tagged database at this index or later? */
 extern bool rounds_are_needed(uint64 first_index);
@@ -44,8 +44,8 @@ extern const TaskError *round_take_error(uint64 *last_index);
 /* Returns InvalidOid if no database has the tag, or it is dropped.  Needs no transaction. */
 extern Oid	round_find_database(uint32 tag);
 
-/* database_turn_lend() for a copy of the instance, which goes on in this process afterwards. */
-extern LendOutcome rounds_lend_for_copy(void);
+/* database_task_run() for a copy of the instance, which goes on in this process afterwards. */
+extern TaskOutcome rounds_run_copy_task(void);
 
 /* Evicts an idle database worker now and then, while the index builder finds no slot. */
 extern void rounds_yield_to_index_builder(void);

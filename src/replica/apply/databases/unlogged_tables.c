@@ -40,10 +40,10 @@
 #include "base/util/relation_name.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
-#include "replica/apply/lock_checks.h"
-#include "replica/apply/unlogged_tables.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
+#include "replica/apply/databases/unlogged_tables.h"
+#include "replica/apply/locks/lock_checks.h"
 #include "tables/apply_internal.h"
 #include "transaction/sessions/stale_rows.h"
 
@@ -125,7 +125,7 @@ remove_marker(void)
 
 /* ---- the apply worker ---- */
 
-/* Such an entry changes nothing, and writes one key; see ipc/office.h. */
+/* Such an entry changes nothing, and writes one key; see ipc/proposals/leader_term.h. */
 static bool
 begins_term(const WriteSetReader *entry)
 {
@@ -135,7 +135,7 @@ begins_term(const WriteSetReader *entry)
 	if (entry->header.change_count != 0 || entry->header.key_count != 1 ||
 		!writeset_peek_header(entry->data.data, entry->data.len, &header))
 		return false;
-	certifier_put_key(key, OFFICE_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0);
+	certifier_put_key(key, LEADER_TERM_KEY, CERTIFIER_TABLE_ROW_EXCLUSIVE, 0);
 	return memcmp(header.keys, key, sizeof(key)) == 0;
 }
 
@@ -172,7 +172,7 @@ unlogged_tables_follow(bool is_about_to_copy)
 		remove_marker();
 
 	/* A copy skips the first entry of the other node's term, and pg_quorum 1.1 may have applied it. */
-	if (!has_marker() && office_is_elsewhere() && (is_about_to_copy || other_node_leads()))
+	if (!has_marker() && leader_term_is_elsewhere() && (is_about_to_copy || other_node_leads()))
 		note_other_primary();
 	if (!wants_emptying)
 		return;

@@ -16,7 +16,7 @@
 #include "access/toast_compression.h"
 #include "utils/guc.h"
 
-#include "replica/apply/key_compression.h"
+#include "replica/apply/errors/key_compression.h"
 
 #define OF_A_COPY 0
 

@@ -13,8 +13,8 @@
 #include "common/string.h"
 #include "lib/stringinfo.h"
 
-#include "base/util/owner_rights.h"
-#include "replica/apply/public_error.h"
+#include "base/util/owner_privileges.h"
+#include "replica/apply/errors/public_error.h"
 
 /* ---- remedies ---- */
 
@@ -93,7 +93,7 @@ failed_function(const ErrorData *error)
 static bool
 is_cancelled_function(const ErrorData *error)
 {
-	return error->sqlerrcode == ERRCODE_QUERY_CANCELED && OidIsValid(owner_rights_failed_function());
+	return error->sqlerrcode == ERRCODE_QUERY_CANCELED && OidIsValid(owner_privileges_failed_function());
 }
 
 /* Masks the quoted parts of a message such as: invalid input value for enum mood: "glad". */
@@ -140,7 +140,7 @@ public_error_message(const ErrorData *error)
 {
 	if (is_cancelled_function(error))
 		return psprintf("%s ran for too long", failed_function(error));
-	if (OidIsValid(owner_rights_failed_function()))
+	if (OidIsValid(owner_privileges_failed_function()))
 		return psprintf("%s failed with SQLSTATE %s; the server log says more",
 						failed_function(error), unpack_sql_state(error->sqlerrcode));
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION)
@@ -177,7 +177,7 @@ public_error_log(const ErrorData *error, uint64 failed_index)
 const char *
 public_error_blocker(const ErrorData *error)
 {
-	if (OidIsValid(owner_rights_failed_function()))
+	if (OidIsValid(owner_privileges_failed_function()))
 		return NULL;
 	if (error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
 		return error->detail != NULL ? error->detail : error->message;

@@ -21,7 +21,7 @@ extern const char *public_error_remedy(const ErrorData *error);
  */
 extern void public_error_log(const ErrorData *error, uint64 failed_index);
 
-/* The part of the error that names a local object in the way of apply; NULL for other errors. */
+/* The part of the error that names a local object that blocks apply; NULL for other errors. */
 extern const char *public_error_blocker(const ErrorData *error);
 
 #endif							/* QUORUM_PUBLIC_ERROR_H */

@@ -13,7 +13,7 @@
 
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
-#include "replica/apply/skipped_entry.h"
+#include "replica/apply/errors/skipped_entry.h"
 
 #define LONGEST_SKIP 64			/* in bytes; longer entries need not be read */
 

@@ -17,17 +17,17 @@
 
 #include "base/node/config.h"
 #include "base/node/shmem.h"
-#include "base/util/owner_rights.h"
-#include "replica/apply/ahead.h"
-#include "replica/apply/dry_run.h"
-#include "replica/apply/lock_checks.h"
+#include "base/util/owner_privileges.h"
+#include "replica/apply/confirm/dry_run.h"
+#include "replica/apply/locks/lock_checks.h"
+#include "replica/apply/streaming/streaming_apply.h"
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
 #define LOOK_EVERY_CHECKS 100	/* so that quorum.nodes shows the blocker in the grace period */
 #define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
-#define WAKE_AFTER_CHECKS 1		/* wakes a blocker that waits for this entry (give_way.h) */
+#define WAKE_AFTER_CHECKS 1		/* wakes a blocker that waits for this entry (lock_yield.h) */
 #define CANCEL_AFTER_CHECKS 4
 
 static TimeoutId timer;
@@ -92,19 +92,19 @@ check_for_blocked_wait(void)
 	/* The start time tells two waits apart, since the next entry may need the same lock at once. */
 	uint64		wait = lock != NULL ? pg_atomic_read_u64(&MyProc->waitStart) : 0;
 
-	if (dry_run_is_obsolete() || ahead_is_outdated())
+	if (dry_run_is_obsolete() || streaming_is_outdated())
 		cancel_statement();
-	owner_rights_stop_long_function(LOCK_CHECK_INTERVAL_MS);
+	owner_privileges_stop_long_function(LOCK_CHECK_INTERVAL_MS);
 	checks = (lock != NULL && lock == last_lock && wait == last_wait) ? checks + 1 : 0;
 	last_lock = lock;
 	last_wait = wait;
 	if (lock == NULL || is_held_for_a_moment(lock))
 		return;
-	if (ahead_is_confirming() && checks == WAKE_AFTER_CHECKS)
+	if (streaming_is_confirming() && checks == WAKE_AFTER_CHECKS)
 		have_blocker_published();
-	if (ahead_is_insisting() && !index_builder_end_if_blocking())
+	if (streaming_is_insisting() && !index_builder_end_if_blocking())
 		insist_after_grace_period(checks);
-	if (ahead_is_before_turn()) /* until then it waits like any client */
+	if (streaming_awaits_final_entry()) /* until then it waits like any client */
 		return;
 	if (lock->tag.locktag_type == LOCKTAG_RELATION && checks < quorum_lock_grace_period_ms / LOCK_CHECK_INTERVAL_MS)
 	{

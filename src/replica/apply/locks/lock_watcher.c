@@ -10,11 +10,11 @@
  * Sessions that lock tables here for another node's statement (schema/locks/held_tables.c) belong to the apply worker's lock group, since it is to run that statement in spite of them.  Each
  * process is looked at by itself all the same: they have more patience than it.
  *
- * A database worker counts as the apply worker while it has the turn (ipc/database_turn.h).
+ * A database worker counts as the apply worker while it has the turn (ipc/apply/database_tasks.h).
  *
  * It also ends deadlocks between those sessions, maintenance and local migrations (schema/locks/remote_waits.h).
  *
- * Must never signal a backend that has proposed: its verdict comes from the log (proposal_doom sees to that).  Locks: the lock
+ * Must never signal a backend that has proposed: its verdict comes from the log (abort_mark_set sees to that).  Locks: the lock
  * manager's partition locks, the proposal queue's spinlock.
  */
 #include "postgres.h"
@@ -43,13 +43,13 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
-#include "ipc/database_turn.h"
-#include "ipc/doomed.h"
-#include "ipc/open_requests.h"
-#include "ipc/turn.h"
+#include "ipc/apply/database_tasks.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/proposals/abort_marks.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/chosen_log.h"
-#include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
+#include "replica/apply/streaming/streaming_apply.h"
 #include "schema/locks/remote_waits.h"
 #include "tables/current_entry.h"
 #include "tables/index_builder.h"
@@ -61,13 +61,13 @@
 
 /* If the apply worker has not said what it is at, that is the next entry, or one of those after it that are applied together with it. */
 static void
-describe_doom(DoomedTransaction *doomed, LocalTransactionId transaction)
+describe_doom(AbortMark *doomed, LocalTransactionId transaction)
 {
 	LogItem		item;
 
-	memset(doomed, 0, sizeof(DoomedTransaction));
+	memset(doomed, 0, sizeof(AbortMark));
 	doomed->transaction = transaction;
-	doomed->doomed_at = monotonic_us();
+	doomed->marked_at = monotonic_us();
 	doomed->log_index = turn_applied_index() + 1;
 	if (doomed->log_index > turn_chosen_index())
 		return;					/* it has just been applied */
@@ -80,20 +80,20 @@ describe_doom(DoomedTransaction *doomed, LocalTransactionId transaction)
 static void
 abort_transaction(int pid, VirtualTransactionId vxid, bool is_for_entry)
 {
-	DoomedTransaction doomed;
+	AbortMark	doomed;
 	int64		found_at;
 
 	if (is_for_entry)
 		describe_doom(&doomed, vxid.localTransactionId);
 	else
-		doomed = (DoomedTransaction) {.transaction = vxid.localTransactionId, .doomed_at = monotonic_us()};
-	found_at = doomed.doomed_at;
-	if (!proposal_doom(pid, VXID_BACKEND_ID(vxid), &doomed))
+		doomed = (AbortMark) {.transaction = vxid.localTransactionId, .marked_at = monotonic_us()};
+	found_at = doomed.marked_at;
+	if (!abort_mark_set(pid, VXID_BACKEND_ID(vxid), &doomed))
 		return;
 	session_signal_abort(pid, vxid);
-	if (found_at - doomed.doomed_at >= SILENT_CLIENT_MS * 1000)
+	if (found_at - doomed.marked_at >= SILENT_CLIENT_MS * 1000)
 		session_signal_end_if_silent(pid, vxid);
-	if (doomed.doomed_at == found_at)
+	if (doomed.marked_at == found_at)
 	{
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.blockers_aborted, 1);
 		ereport(quorum_log_level,
@@ -248,7 +248,7 @@ apply_give_way(int maintenance_pid)
 static void
 abort_blocker(int pid, VirtualTransactionId vxid)
 {
-	if (ahead_give_way(pid) || index_builder_give_way(pid) || dry_run_give_way(pid))
+	if (streaming_abort_worker(pid) || index_builder_give_way(pid) || dry_run_give_way(pid))
 		return;
 	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
 	{
@@ -284,7 +284,7 @@ free_blocker_of_migration(int pid, VirtualTransactionId vxid)
 static void
 abort_blocker_of_confirmation(int pid, VirtualTransactionId vxid)
 {
-	if (ahead_give_way(pid) || index_builder_give_way(pid))
+	if (streaming_abort_worker(pid) || index_builder_give_way(pid))
 		return;
 	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
 		free_maintenance(pid);
@@ -340,7 +340,7 @@ autovacuum_give_way(const PGPROC *process)
 		(void) kill(process->pid, SIGINT);
 }
 
-/* The apply worker is to wait a while longer.  A reader that waits for it can give way (transaction/reads/give_way.h), and whoever looks at quorum.nodes may want to know for whom. */
+/* The apply worker is to wait a while longer.  A reader that waits for it can give way (transaction/reads/lock_yield.h), and whoever looks at quorum.nodes may want to know for whom. */
 static void
 look_at_blockers_of(int apply_pid, bool notes)
 {
@@ -351,7 +351,7 @@ look_at_blockers_of(int apply_pid, bool notes)
 	{
 		PGPROC	   *proc = blockers[i].pid != 0 ? BackendPidGetProc(blockers[i].pid) : NULL;
 
-		if (ahead_give_way(blockers[i].pid) || index_builder_give_way(blockers[i].pid) || proc == NULL)
+		if (streaming_abort_worker(blockers[i].pid) || index_builder_give_way(blockers[i].pid) || proc == NULL)
 			continue;
 		SetLatch(&proc->procLatch);
 		if (notes)
@@ -453,7 +453,7 @@ quorum_lock_watcher_main(Datum argument)
 		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
 		if (impatient_pid != 0)
 		{
-			abort_blockers_of(impatient_pid, ahead_is_working(impatient_pid) ? abort_blocker_of_confirmation : abort_holder_of_table);
+			abort_blockers_of(impatient_pid, streaming_is_working(impatient_pid) ? abort_blocker_of_confirmation : abort_holder_of_table);
 			MemoryContextReset(context);
 			continue;			/* the apply worker may have called too: it does so again in a moment */
 		}
@@ -468,7 +468,7 @@ quorum_lock_watcher_main(Datum argument)
 		}
 		if (apply_pid != 0)
 			abort_blockers_of(apply_pid, abort_blocker);
-		for (int place = 0, pid; (pid = ahead_next_in_turn(&place)) != 0;)
+		for (int place = 0, pid; (pid = streaming_next_with_final_entry(&place)) != 0;)
 			free_performer(pid);
 		MemoryContextReset(context);
 	}

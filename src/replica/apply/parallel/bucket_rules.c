@@ -1,6 +1,6 @@
 /*
- * lane_rules.c
- *	  Which tables parallel apply may hand to its workers; see lane_rules.h.
+ * bucket_rules.c
+ *	  Which tables parallel apply may hand to its workers; see bucket_rules.h.
  *
  * Every rule is an allow-list.  A worker must run only the code of the server and of a few known
  * extensions, because other code may read tables.  That would make it look at the command IDs in rows
@@ -24,10 +24,10 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
-#include "base/util/owner_rights.h"
+#include "base/util/owner_privileges.h"
 #include "log/rows/object_names.h"
 #include "log/rows/type_parts.h"
-#include "replica/apply/lane_rules.h"
+#include "replica/apply/parallel/bucket_rules.h"
 
 /*
  * The base types, operator families and index methods of pgvector and pg_trgm read no table.  Ask only
@@ -138,7 +138,7 @@ key_has_one_encoding(Relation table, Relation primary_key)
 	return true;
 }
 
-static LaneRule
+static BucketRule
 rule_of_index(Relation table, Relation index, bool *uses_page_locks)
 {
 	/*
@@ -147,7 +147,7 @@ rule_of_index(Relation table, Relation index, bool *uses_page_locks)
 	 */
 	if (!index->rd_index->indisvalid || !index->rd_index->indisready ||
 		index_has_code_of_users(index))
-		return LANES_NONE;
+		return BUCKETS_NONE;
 	switch (index->rd_rel->relam)
 	{
 		case BTREE_AM_OID:
@@ -161,13 +161,13 @@ rule_of_index(Relation table, Relation index, bool *uses_page_locks)
 			break;
 		default:
 			if (!is_of_known_extension(AccessMethodRelationId, index->rd_rel->relam))
-				return LANES_NONE;
+				return BUCKETS_NONE;
 			*uses_page_locks = true;	/* in HNSW, for the graph's entry point */
 	}
 	if (index->rd_index->indisexclusion ||
 		(index->rd_index->indisprimary && !key_has_one_encoding(table, index)))
-		return LANES_ONE;
-	return LANES_BY_KEY;
+		return BUCKETS_ONE;
+	return BUCKETS_BY_KEY;
 }
 
 /* ---- tables ---- */
@@ -181,30 +181,30 @@ table_suits_workers(Relation table)
 		columns_suit_workers(RelationGetDescr(table));
 }
 
-LaneRule
-lane_rule_of(Relation table, int *unique_indexes, bool *uses_page_locks)
+BucketRule
+bucket_rule_of(Relation table, int *unique_indexes, bool *uses_page_locks)
 {
-	LaneRule	rule = OidIsValid(primary_key_index(table)) ? LANES_BY_KEY : LANES_ONE;
-	OwnerRights saved;
+	BucketRule	rule = OidIsValid(primary_key_index(table)) ? BUCKETS_BY_KEY : BUCKETS_ONE;
+	OwnerPrivileges saved;
 	ListCell   *cell;
 
 	*unique_indexes = 0;
 	*uses_page_locks = false;
 	if (!table_suits_workers(table))
-		return LANES_NONE;
+		return BUCKETS_NONE;
 
 	/* Looking at an index computes what is constant in its expressions. */
-	owner_rights_assume(&saved, table->rd_rel->relowner);
+	owner_privileges_assume(&saved, table->rd_rel->relowner);
 	foreach(cell, RelationGetIndexList(table))
 	{
 		Relation	index = index_open(lfirst_oid(cell), RowExclusiveLock);
-		LaneRule	of_index = rule_of_index(table, index, uses_page_locks);
+		BucketRule	of_index = rule_of_index(table, index, uses_page_locks);
 
 		rule = Min(rule, of_index);
 		*unique_indexes += index->rd_index->indisunique && !index->rd_index->indisprimary;
 		index_close(index, NoLock);
 	}
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 
 	/* The workers' own locks end before the transaction commits. */
 	if (OidIsValid(table->rd_rel->reltoastrelid))

@@ -10,11 +10,11 @@
 
 #include "base/node/config.h"
 #include "base/util/wait.h"
-#include "ipc/database_turn.h"
+#include "ipc/apply/database_tasks.h"
 #include "log/markers/marked_commits.h"
-#include "replica/apply/lanes.h"
 #include "replica/apply/operations.h"
-#include "replica/apply/parallel_apply.h"
+#include "replica/apply/parallel/parallel_apply.h"
+#include "replica/apply/parallel/parallel_batch.h"
 #include "tables/current_entry.h"
 #include "tables/own_indexes.h"
 
@@ -156,7 +156,7 @@ parallel_apply_begin(uint64 first_index, uint64 backlog, bool may_be_round)
 		return;
 	batch.max_changes = changes_per_round();
 	batch.is_collecting = true;
-	lanes_begin(batch.workers);
+	parallel_batch_begin(batch.workers);
 }
 
 /* ---- collecting ---- */
@@ -170,9 +170,9 @@ parallel_apply_stop(void)
 	batch.is_collecting = false;
 
 	/* If nothing was postponed, an error means what it means in any batch. */
-	if (lanes_are_empty())
+	if (parallel_batch_is_empty())
 		batch.workers = 0;
-	lanes_run_serially();
+	parallel_batch_run_serially();
 }
 
 bool
@@ -183,7 +183,7 @@ parallel_apply_take(WriteSetReader *reader, WriteSetOperation operation, uint64 
 	if (operation_has(operation, OPERATION_ROW))
 	{
 		batch.changes++;
-		return batch.is_collecting && lanes_add(reader, operation, table_id, index, origin);
+		return batch.is_collecting && parallel_batch_add(reader, operation, table_id, index, origin);
 	}
 	if (operation_has(operation, OPERATION_PASSES_ROWS))
 	{
@@ -203,7 +203,7 @@ void
 parallel_apply_end_entry(uint64 index)
 {
 	if (quorum_cluster_slots && batch.is_collecting)
-		lanes_add_entry_end(index);
+		parallel_batch_add_entry_end(index);
 	else
 		mark_entry_end(index);
 }
@@ -219,7 +219,7 @@ parallel_apply_has_room(uint64 index)
 {
 	/* What the apply worker does itself while it collects takes time too. */
 	return index - batch.first_index < MAX_ROUND_ENTRIES && batch.changes < batch.max_changes &&
-		!lanes_are_full() && ms_since(batch.began_us) < ROUND_MS;
+		!parallel_batch_is_full() && ms_since(batch.began_us) < ROUND_MS;
 }
 
 /* ---- the end of a batch ---- */
@@ -236,14 +236,14 @@ note_serial_batch(uint64 entries)
 }
 
 static void
-note_round(const LanesResult *result)
+note_round(const ParallelBatchResult *result)
 {
 	int64		elapsed_us = monotonic_us() - batch.began_us;
 
 	rounds_in_a_row++;
 	round_rate = (double) batch.changes / (double) Max(elapsed_us, 1);
 
-	/* The CPUs may be busy, or nearly all changes may be in one lane. */
+	/* The CPUs may be busy, or nearly all changes may be in one bucket. */
 	if (result->workers == 0 || round_rate * serial.us < serial.changes)
 		pause_rounds();
 	else
@@ -260,14 +260,14 @@ note_round(const LanesResult *result)
 uint64
 parallel_apply_finish(uint64 last_index, uint64 entries)
 {
-	LanesResult result = {0};
+	ParallelBatchResult result = {0};
 
 	batch.last_index = last_index;
 	if (batch.is_collecting)
 	{
 		/* Count again: a chunk in this batch may have started a streaming worker. */
 		batch.is_collecting = false;
-		result = lanes_run(Min(batch.workers, available_workers()));
+		result = parallel_batch_run(Min(batch.workers, available_workers()));
 		note_round(&result);
 	}
 	else

@@ -1,13 +1,14 @@
 /*
  * parallel_apply.h
- *	  Decides which batches are rounds (lanes.h), and how large they get.
+ *	  Decides which batches are rounds (parallel_batch.h), and how large they get.
  *
  * Workers take milliseconds to start and use more CPU than one process.  So they are used only
  * while this node has a backlog, and only as long as they turn out to be faster.  Nothing depends
  * on them: after any error the same entries are applied serially, which finds the cause.
  *
  * Process: the apply worker and the database workers, each of which measures its own database.  Here
- * and in lanes.h, "the apply worker" stands for both.  Each batch calls these functions in their order.
+ * and in parallel_batch.h, "the apply worker" stands for both.  Each batch calls these functions in
+ * their order.
  */
 #ifndef QUORUM_PARALLEL_APPLY_H
 #define QUORUM_PARALLEL_APPLY_H

@@ -1,6 +1,6 @@
 /*
- * lanes.c
- *	  Collects the row changes of a round, and hands them to parallel workers; see lanes.h.
+ * parallel_batch.c
+ *	  Collects the row changes of a round, and hands them to parallel workers; see parallel_batch.h.
  */
 #include "postgres.h"
 
@@ -24,19 +24,19 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
-#include "base/util/owner_rights.h"
-#include "ipc/flow_control.h"
+#include "base/util/owner_privileges.h"
+#include "ipc/flow/flow_control.h"
 #include "log/markers/marked_commits.h"
 #include "log/rows/writeset_row.h"
-#include "replica/apply/lane_rules.h"
-#include "replica/apply/lane_worker.h"
-#include "replica/apply/lanes.h"
+#include "replica/apply/parallel/bucket_rules.h"
+#include "replica/apply/parallel/parallel_batch.h"
+#include "replica/apply/parallel/parallel_worker.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
 
 #define MAX_ROUND_BYTES (8 * 1024 * 1024)
 #define CHANGE_HEAD_BYTES 9		/* the operation and the table ID */
-#define NO_LANE (-1)
+#define NO_BUCKET (-1)
 #define LOCKS_PER_TABLE 3		/* itself, its TOAST table and the index of that */
 
 /* Nothing is pruned within a transaction, so each change of a row passes all its earlier ones. */
@@ -46,19 +46,19 @@
 /* The same holds for a unique value that moves from row to row, and values are not counted. */
 #define MAX_RECHECKS (2 * MAX_CHANGES_OF_ROW)
 
-typedef struct LaneTable
+typedef struct BucketTable
 {
 	uint64		table_id;		/* hash key */
 	Relation	relation;		/* row_apply.c keeps it open */
-	LaneRule	rule;
+	BucketRule	rule;
 	bool		is_collected;
 	bool		has_key;
 	int			unique_indexes;
-} LaneTable;
+} BucketTable;
 
 typedef struct Change
 {
-	const LaneTable *table;
+	const BucketTable *table;
 	uint64		index;
 	uint32		origin;
 	uint32		key_hash;
@@ -93,10 +93,10 @@ static Round *current = NULL;
 /* ---- collecting ---- */
 
 void
-lanes_begin(int workers)
+parallel_batch_begin(int workers)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
-	HASHCTL		control = {.keysize = sizeof(uint64), .entrysize = sizeof(LaneTable),
+	HASHCTL		control = {.keysize = sizeof(uint64), .entrysize = sizeof(BucketTable),
 	.hcxt = TopTransactionContext};
 
 	current = palloc0(sizeof(Round));
@@ -117,32 +117,32 @@ lanes_begin(int workers)
 	MemoryContextSwitchTo(old_context);
 }
 
-static LaneTable *
+static BucketTable *
 find_table(uint64 table_id)
 {
 	bool		found;
 	bool		uses_page_locks;
-	LaneTable  *table = hash_search(current->tables, &table_id, HASH_ENTER, &found);
+	BucketTable *table = hash_search(current->tables, &table_id, HASH_ENTER, &found);
 
 	if (found)
 		return table;
 	table->relation = row_apply_open_table(table_id);
-	table->rule = lane_rule_of(table->relation, &table->unique_indexes, &uses_page_locks);
-	current->uses_page_locks |= uses_page_locks && table->rule == LANES_BY_KEY;
+	table->rule = bucket_rule_of(table->relation, &table->unique_indexes, &uses_page_locks);
+	current->uses_page_locks |= uses_page_locks && table->rule == BUCKETS_BY_KEY;
 	table->has_key = OidIsValid(primary_key_index(table->relation));
 	current->locks += LOCKS_PER_TABLE + list_length(RelationGetIndexList(table->relation));
 
 	/* Prefetching keeps all tables of users in order.  Other operations read service tables. */
-	table->is_collected = table->rule != LANES_NONE ||
+	table->is_collected = table->rule != BUCKETS_NONE ||
 		(current->only_prefetch && service_table_of(table->relation) == SERVICE_TABLE_COUNT);
 	return table;
 }
 
 bool
-lanes_add(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index,
-		  uint32 origin)
+parallel_batch_add(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, uint64 index,
+				   uint32 origin)
 {
-	LaneTable  *table = find_table(table_id);
+	BucketTable *table = find_table(table_id);
 	int			start = reader->data.cursor - CHANGE_HEAD_BYTES;
 	Change		change = {.table = table, .index = index, .origin = origin};
 	bool		changes_key;
@@ -152,9 +152,9 @@ lanes_add(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, 
 	change.key_hash = writeset_skip_change(reader, table->relation, operation, &changes_key);
 	change.length = reader->data.cursor - start;
 
-	/* That row would belong to two lanes.  Lanes are assigned later, so this covers the round. */
+	/* That row would belong to two buckets.  Buckets are assigned later, so this covers the round. */
 	if (changes_key)
-		table->rule = Min(table->rule, LANES_ONE);
+		table->rule = Min(table->rule, BUCKETS_ONE);
 	if (operation != WRITESET_INSERT)
 		current->has_hot_row |=
 			++current->changes_of_row[change.key_hash % ROW_COUNTERS] >= MAX_CHANGES_OF_ROW;
@@ -166,7 +166,7 @@ lanes_add(WriteSetReader *reader, WriteSetOperation operation, uint64 table_id, 
 }
 
 void
-lanes_add_entry_end(uint64 index)
+parallel_batch_add_entry_end(uint64 index)
 {
 	EntryEnd	end = {.index = index, .change_count = current->change_count};
 
@@ -175,13 +175,13 @@ lanes_add_entry_end(uint64 index)
 }
 
 bool
-lanes_are_empty(void)
+parallel_batch_is_empty(void)
 {
 	return current->change_count == 0;
 }
 
 bool
-lanes_are_full(void)
+parallel_batch_is_full(void)
 {
 	/* The next entry may bring any number of new tables, so stop well before max_locks. */
 	return current->has_hot_row || current->max_rechecks >= MAX_RECHECKS ||
@@ -209,7 +209,7 @@ mark_ended_entries(uint32 applied_changes)
 }
 
 void
-lanes_run_serially(void)
+parallel_batch_run_serially(void)
 {
 	WriteSetReader reader = {.data = current->bytes, .header.change_count = current->change_count};
 	WriteSetOperation operation;
@@ -232,60 +232,60 @@ lanes_run_serially(void)
 	current = NULL;
 }
 
-/* ---- sorting into lanes ---- */
+/* ---- sorting into buckets ---- */
 
 static int
-lane_of(const Change *change)
+bucket_of(const Change *change)
 {
-	const LaneTable *table = change->table;
+	const BucketTable *table = change->table;
 
-	if (table->rule == LANES_NONE || (current->only_prefetch && !table->has_key))
-		return NO_LANE;
-	if (table->rule == LANES_BY_KEY || current->only_prefetch)
-		return (int) (change->key_hash % LANE_COUNT);
-	return (int) (murmurhash32(RelationGetRelid(table->relation)) % LANE_COUNT);
+	if (table->rule == BUCKETS_NONE || (current->only_prefetch && !table->has_key))
+		return NO_BUCKET;
+	if (table->rule == BUCKETS_BY_KEY || current->only_prefetch)
+		return (int) (change->key_hash % BUCKET_COUNT);
+	return (int) (murmurhash32(RelationGetRelid(table->relation)) % BUCKET_COUNT);
 }
 
-/* Fills in all lanes, and returns how many are not empty. */
+/* Fills in all buckets, and returns how many are not empty. */
 static int
-measure_lanes(Lane *lanes)
+measure_buckets(ChangeBucket *buckets)
 {
 	uint32		start = 0;
 	int			used = 0;
 
 	for (uint32 i = 0; i < current->change_count; i++)
 	{
-		int			lane = lane_of(change_at(i));
+		int			bucket = bucket_of(change_at(i));
 
-		if (lane == NO_LANE)
+		if (bucket == NO_BUCKET)
 			continue;
-		used += lanes[lane].change_count == 0;
-		lanes[lane].change_count++;
-		lanes[lane].length += change_at(i)->length;
+		used += buckets[bucket].change_count == 0;
+		buckets[bucket].change_count++;
+		buckets[bucket].length += change_at(i)->length;
 	}
-	for (int lane = 0; lane < LANE_COUNT; lane++)
+	for (int bucket = 0; bucket < BUCKET_COUNT; bucket++)
 	{
-		lanes[lane].start = start;
-		start += lanes[lane].length + 1;
+		buckets[bucket].start = start;
+		start += buckets[bucket].length + 1;
 	}
 	return used;
 }
 
 static void
-copy_changes(const Lane *lanes, char *target)
+copy_changes(const ChangeBucket *buckets, char *target)
 {
-	uint32		filled[LANE_COUNT] = {0};
+	uint32		filled[BUCKET_COUNT] = {0};
 	const char *source = current->bytes.data;
 
 	for (uint32 i = 0; i < current->change_count; i++)
 	{
-		int			lane = lane_of(change_at(i));
+		int			bucket = bucket_of(change_at(i));
 		uint32		length = change_at(i)->length;
 
-		if (lane != NO_LANE)
+		if (bucket != NO_BUCKET)
 		{
-			memcpy(target + lanes[lane].start + filled[lane], source, length);
-			filled[lane] += length;
+			memcpy(target + buckets[bucket].start + filled[bucket], source, length);
+			filled[bucket] += length;
 		}
 		source += length;
 	}
@@ -294,7 +294,7 @@ copy_changes(const Lane *lanes, char *target)
 static int
 longest_first(const void *left, const void *right)
 {
-	return (int) ((const Lane *) right)->change_count - (int) ((const Lane *) left)->change_count;
+	return (int) ((const ChangeBucket *) right)->change_count - (int) ((const ChangeBucket *) left)->change_count;
 }
 
 /* ---- unique indexes ---- */
@@ -329,13 +329,13 @@ recheck_unique(const UniqueRecheck *recheck)
 	MemoryContext old_context = MemoryContextSwitchTo(estate->es_query_cxt);
 	Relation	index = index_open(recheck->index, NoLock);
 	Relation	table = table_open(index->rd_index->indrelid, NoLock);
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
 	CHECK_FOR_INTERRUPTS();
 	apply_note_relation(RelationGetRelid(table));
-	owner_rights_assume(&saved, table->rd_rel->relowner);
+	owner_privileges_assume(&saved, table->rd_rel->relowner);
 	recheck_entry(table, index, BuildIndexInfo(index), estate, recheck->row);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	table_close(table, NoLock);
 	index_close(index, NoLock);
 	MemoryContextSwitchTo(old_context);
@@ -353,29 +353,29 @@ add_chunk(ParallelContext *context, uint64 key, Size size)
 	return chunk;
 }
 
-static LanesShared *
-share_lanes(ParallelContext *context, const Lane *lanes, int lane_count)
+static SharedBatch *
+share_buckets(ParallelContext *context, const ChangeBucket *buckets, int bucket_count)
 {
-	Size		changes_size = (Size) current->bytes.len + LANE_COUNT;
+	Size		changes_size = (Size) current->bytes.len + BUCKET_COUNT;
 	Size		rechecks_size = ((Size) current->max_rechecks + 1) * sizeof(UniqueRecheck);
-	LanesShared *shared;
+	SharedBatch *shared;
 
-	shm_toc_estimate_chunk(&context->estimator, sizeof(LanesShared));
+	shm_toc_estimate_chunk(&context->estimator, sizeof(SharedBatch));
 	shm_toc_estimate_chunk(&context->estimator, changes_size);
 	shm_toc_estimate_chunk(&context->estimator, rechecks_size);
 	shm_toc_estimate_keys(&context->estimator, 3);
 	InitializeParallelDSM(context);
 
-	copy_changes(lanes, add_chunk(context, LANES_KEY_CHANGES, changes_size));
-	(void) add_chunk(context, LANES_KEY_RECHECKS, rechecks_size);
-	shared = add_chunk(context, LANES_KEY_SHARED, sizeof(LanesShared));
+	copy_changes(buckets, add_chunk(context, BATCH_KEY_CHANGES, changes_size));
+	(void) add_chunk(context, BATCH_KEY_RECHECKS, rechecks_size);
+	shared = add_chunk(context, BATCH_KEY_SHARED, sizeof(SharedBatch));
 	shared->only_prefetch = current->only_prefetch;
 	shared->uses_page_locks = current->uses_page_locks;
-	shared->lane_count = lane_count;
-	memcpy(shared->lanes, lanes, sizeof(shared->lanes));
-	qsort(shared->lanes, LANE_COUNT, sizeof(Lane), longest_first);
-	pg_atomic_init_u32(&shared->next_lane, 0);
-	pg_atomic_init_u32(&shared->finished_lanes, 0);
+	shared->bucket_count = bucket_count;
+	memcpy(shared->buckets, buckets, sizeof(shared->buckets));
+	qsort(shared->buckets, BUCKET_COUNT, sizeof(ChangeBucket), longest_first);
+	pg_atomic_init_u32(&shared->next_bucket, 0);
+	pg_atomic_init_u32(&shared->finished_buckets, 0);
 	shared->max_rechecks = current->max_rechecks;
 	pg_atomic_init_u32(&shared->recheck_count, 0);
 	return shared;
@@ -383,10 +383,10 @@ share_lanes(ParallelContext *context, const Lane *lanes, int lane_count)
 
 /* Returns how many workers the server had to spare.  With none, nothing was done. */
 static int
-run_workers(int workers, const Lane *lanes, int lane_count)
+run_workers(int workers, const ChangeBucket *buckets, int bucket_count)
 {
 	ParallelContext *context;
-	LanesShared *shared;
+	SharedBatch *shared;
 	UniqueRecheck *rechecks;
 	uint32		recheck_count;
 
@@ -398,15 +398,15 @@ run_workers(int workers, const Lane *lanes, int lane_count)
 	/* An error of a worker is raised here.  The server ends all workers before it aborts. */
 	EnterParallelMode();
 	context = CreateParallelContext("pg_quorum", "quorum_lane_worker_main", workers);
-	shared = share_lanes(context, lanes, lane_count);
+	shared = share_buckets(context, buckets, bucket_count);
 	LaunchParallelWorkers(context);
 	WaitForParallelWorkersToFinish(context);
 	workers = context->nworkers_launched;
-	if (workers > 0 && pg_atomic_read_u32(&shared->finished_lanes) != shared->lane_count)
+	if (workers > 0 && pg_atomic_read_u32(&shared->finished_buckets) != shared->bucket_count)
 		elog(ERROR, "the parallel workers ended before they had finished all lanes");
 	recheck_count = pg_atomic_read_u32(&shared->recheck_count);
 	rechecks = palloc(recheck_count * sizeof(UniqueRecheck));
-	memcpy(rechecks, shm_toc_lookup(context->toc, LANES_KEY_RECHECKS, false),
+	memcpy(rechecks, shm_toc_lookup(context->toc, BATCH_KEY_RECHECKS, false),
 		   recheck_count * sizeof(UniqueRecheck));
 	DestroyParallelContext(context);
 	ExitParallelMode();
@@ -416,17 +416,17 @@ run_workers(int workers, const Lane *lanes, int lane_count)
 	return workers;
 }
 
-LanesResult
-lanes_run(int workers)
+ParallelBatchResult
+parallel_batch_run(int workers)
 {
-	Lane		lanes[LANE_COUNT] = {0};
-	int			lane_count = measure_lanes(lanes);
-	LanesResult result = {.only_prefetched = current->only_prefetch};
+	ChangeBucket buckets[BUCKET_COUNT] = {0};
+	int			bucket_count = measure_buckets(buckets);
+	ParallelBatchResult result = {.only_prefetched = current->only_prefetch};
 
-	if (workers > 1 && lane_count > 1 && current->locks <= current->max_locks)
-		result.workers = run_workers(Min(workers, lane_count), lanes, lane_count);
+	if (workers > 1 && bucket_count > 1 && current->locks <= current->max_locks)
+		result.workers = run_workers(Min(workers, bucket_count), buckets, bucket_count);
 	if (result.workers == 0 || result.only_prefetched)
-		lanes_run_serially();
+		parallel_batch_run_serially();
 	else
 		result.rows_of_workers = current->change_count;
 	current = NULL;

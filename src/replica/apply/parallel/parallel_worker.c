@@ -1,6 +1,7 @@
 /*
- * lane_worker.c
- *	  A parallel worker that applies lanes, or reads the pages that they will need; see lanes.h.
+ * parallel_worker.c
+ *	  A parallel worker that applies buckets, or reads the pages that they will need; see
+ *	  parallel_batch.h.
  *
  * Locks: those of row_apply.c, which the apply worker holds too.  A worker never waits long for
  * another lock.  It fails instead, and the apply worker meets that lock when it redoes the entries.
@@ -25,41 +26,41 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
-#include "base/util/owner_rights.h"
-#include "ipc/flow_control.h"
+#include "base/util/owner_privileges.h"
+#include "ipc/flow/flow_control.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/apply_process.h"
-#include "replica/apply/lane_worker.h"
-#include "replica/apply/lock_checks.h"
+#include "replica/apply/locks/lock_checks.h"
+#include "replica/apply/parallel/parallel_worker.h"
 #include "tables/apply_internal.h"
 #include "tables/own_indexes.h"
 #include "tables/whole_row.h"
 
 typedef void (*ChangeAction) (WriteSetReader *reader, WriteSetOperation operation, uint64 table_id);
 
-static LanesShared *shared;
+static SharedBatch *shared;
 static char *changes;
 static UniqueRecheck *rechecks;
 static int	worker_number;
 static const PQcommMethods *server_methods;
 
 static void
-take_lanes(ChangeAction action)
+take_buckets(ChangeAction action)
 {
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "quorum lane",
 												  ALLOCSET_DEFAULT_SIZES);
 	MemoryContext old_context = MemoryContextSwitchTo(context);
 	uint32		number;
 
-	while ((number = pg_atomic_fetch_add_u32(&shared->next_lane, 1)) < shared->lane_count)
+	while ((number = pg_atomic_fetch_add_u32(&shared->next_bucket, 1)) < shared->bucket_count)
 	{
-		const Lane *lane = &shared->lanes[number];
-		WriteSetReader reader = {.header.change_count = lane->change_count};
+		const ChangeBucket *bucket = &shared->buckets[number];
+		WriteSetReader reader = {.header.change_count = bucket->change_count};
 		WriteSetOperation operation;
 		uint64		table_id;
 
-		reader.data.data = changes + lane->start;
-		reader.data.len = (int) lane->length;
+		reader.data.data = changes + bucket->start;
+		reader.data.len = (int) bucket->length;
 		while (writeset_read_operation(&reader, &operation, &table_id))
 		{
 			int			start = reader.data.cursor;
@@ -70,7 +71,7 @@ take_lanes(ChangeAction action)
 				flow_control_count_work(reader.data.cursor - start);
 			MemoryContextReset(context);
 		}
-		pg_atomic_fetch_add_u32(&shared->finished_lanes, 1);
+		pg_atomic_fetch_add_u32(&shared->finished_buckets, 1);
 	}
 	MemoryContextSwitchTo(old_context);
 }
@@ -102,9 +103,9 @@ prefetch_change(WriteSetReader *reader, WriteSetOperation operation, uint64 tabl
 	Relation	table = table_open(replicated_table_by_id(table_id)->relid, AccessShareLock);
 	Relation	index = index_open(primary_key_index(table), AccessShareLock);
 	TupleTableSlot *key = MakeSingleTupleTableSlot(RelationGetDescr(table), &TTSOpsVirtual);
-	OwnerRights saved;
+	OwnerPrivileges saved;
 
-	owner_rights_assume(&saved, table->rd_rel->relowner);
+	owner_privileges_assume(&saved, table->rd_rel->relowner);
 	if (operation == WRITESET_INSERT)
 		writeset_read_row(reader, table, key);
 	else
@@ -112,7 +113,7 @@ prefetch_change(WriteSetReader *reader, WriteSetOperation operation, uint64 tabl
 	if (operation == WRITESET_UPDATE)
 		writeset_skip_updated_row(reader);
 	look_up(table, index, key);
-	owner_rights_restore(&saved);
+	owner_privileges_restore(&saved);
 	ExecDropSingleTupleTableSlot(key);
 	index_close(index, NoLock);
 	table_close(table, NoLock);
@@ -172,10 +173,10 @@ leave_lock_group(void)
 
 /*
  * The server forbids writing in a parallel worker, because it has no way to share command IDs
- * between processes.  Lanes do not need to share them, so we switch off both of its guards.
+ * between processes.  Buckets do not need to share them, so we switch off both of its guards.
  */
 static void
-apply_lanes(void)
+apply_buckets(void)
 {
 	static PQcommMethods methods;
 
@@ -191,7 +192,7 @@ apply_lanes(void)
 	ParallelWorkerNumber = -1;
 	PG_TRY();
 	{
-		take_lanes(row_apply_change);
+		take_buckets(row_apply_change);
 		row_apply_close_tables();	/* also stores the rows that were held back */
 	}
 	PG_FINALLY();
@@ -207,9 +208,9 @@ quorum_lane_worker_main(dsm_segment *segment, shm_toc *toc)
 {
 	int			guc_level = NewGUCNestLevel();
 
-	shared = shm_toc_lookup(toc, LANES_KEY_SHARED, false);
-	changes = shm_toc_lookup(toc, LANES_KEY_CHANGES, false);
-	rechecks = shm_toc_lookup(toc, LANES_KEY_RECHECKS, false);
+	shared = shm_toc_lookup(toc, BATCH_KEY_SHARED, false);
+	changes = shm_toc_lookup(toc, BATCH_KEY_CHANGES, false);
+	rechecks = shm_toc_lookup(toc, BATCH_KEY_RECHECKS, false);
 	apply_process_start();
 
 	/* The apply worker gets our messages and logs them.  An error only costs a serial retry. */
@@ -217,9 +218,9 @@ quorum_lane_worker_main(dsm_segment *segment, shm_toc *toc)
 							 true, 0, false);
 	lock_checks_start();
 	if (shared->only_prefetch)
-		take_lanes(prefetch_change);
+		take_buckets(prefetch_change);
 	else
-		apply_lanes();
+		apply_buckets();
 	lock_checks_stop();
 	AtEOXact_GUC(true, guc_level);
 }

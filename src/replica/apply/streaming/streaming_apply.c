@@ -1,6 +1,6 @@
 /*
- * ahead.c
- *	  Manages the streaming apply workers, and hands final entries over to them.  See ahead.h.
+ * streaming_apply.c
+ *	  Manages the streaming apply workers, and hands final entries over to them.  See streaming_apply.h.
  *
  * Runs in the apply worker, the lock watcher and the streaming apply workers.  Locks: the spinlock
  * of the worker slots; latches are set after it is released.
@@ -29,55 +29,55 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
-#include "ipc/known_nodes.h"
-#include "ipc/office.h"
-#include "ipc/turn.h"
-#include "ipc/worker_slots.h"
+#include "ipc/apply/worker_slots.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/status/known_nodes.h"
+#include "log/entries/chunk.h"
 #include "log/entries/entry_database.h"
-#include "log/entries/piece.h"
-#include "replica/apply/ahead.h"
-#include "replica/apply/rounds.h"
+#include "replica/apply/databases/rounds.h"
+#include "replica/apply/streaming/streaming_apply.h"
 
 #define START_TIMEOUT_MS 30000		/* in case the postmaster does not start the process */
 #define CHECK_INTERVAL_MS 1000
 #define LINGER_MS 10000				/* a new process costs more than a small DDL statement */
 #define EVICTION_MS 200				/* after this time, someone else has taken the freed slot */
 
-/* For how long a transaction stays in the queue; see patience_ms(). */
+/* For how long a transaction stays in the queue; see max_wait_ms(). */
 #define SHORT_WAIT_MS 1000
 #define EXIT_WAIT_MS 5000
 #define LONG_WAIT_MS 60000
 
-typedef enum AheadState
+typedef enum StreamingState
 {
-	AHEAD_FREE = 0,
-	AHEAD_QUEUED,
-	AHEAD_STARTING,
-	AHEAD_WORKING,
-	AHEAD_IN_TURN,
-	AHEAD_IDLE
-} AheadState;
+	STREAMING_FREE = 0,
+	STREAMING_QUEUED,
+	STREAMING_STARTING,
+	STREAMING_WORKING,
+	STREAMING_FINAL_ENTRY,
+	STREAMING_IDLE
+} StreamingState;
 
 typedef struct WorkerSlot
 {
-	AheadState	state;
+	StreamingState state;
 	uint64		ticket;			/* orders the queue, and identifies the process requested */
 	int64		since_us;		/* when it became QUEUED or STARTING */
-	AheadTask	task;
+	StreamingTask task;
 	Oid			database;		/* InvalidOid: the home database */
 	bool		may_wait;		/* its writer would wait for a worker */
 	bool		is_logged;		/* that it waits */
 	bool		is_leaving;		/* its process was told to free its worker slot */
 	int			pid;
 	PGPROC	   *process;
-	uint32		chunks;			/* these two: see ahead_note_chunks */
+	uint32		chunks;			/* these two: see streaming_report_chunks */
 	uint32		chunk_us;
-	uint64		performed_index;	/* see ahead_note_performed */
+	uint64		streamed_index;	/* see streaming_report_applied */
 	uint64		entry_index;	/* the final entry, if IN_TURN */
 } WorkerSlot;
 
 /* The counts are also read without the mutex. */
-typedef struct AheadShared
+typedef struct StreamingShared
 {
 	slock_t		mutex;
 	volatile int working;		/* slots neither FREE nor IDLE */
@@ -85,14 +85,14 @@ typedef struct AheadShared
 	volatile int used;			/* all slots from here on are FREE */
 	uint64		last_ticket;
 	WorkerSlot	slots[FLEXIBLE_ARRAY_MEMBER];
-} AheadShared;
+} StreamingShared;
 
 /* Enough for all workers, and for all sessions of a writer that is configured like this node. */
 #define SLOT_COUNT MaxBackends
 #define FOREACH_SLOT(slot) \
 	for (WorkerSlot *slot = shared->slots; slot < shared->slots + shared->used; slot++)
 
-static AheadShared *shared = NULL;
+static StreamingShared *shared = NULL;
 static WorkerSlot *own = NULL;	/* in a streaming apply worker */
 
 /* The log index of the confirmation request for this worker's transaction, or 0. */
@@ -103,7 +103,7 @@ static volatile bool insists = false;
 static Size
 shared_size(void)
 {
-	return add_size(offsetof(AheadShared, slots), mul_size(SLOT_COUNT, sizeof(WorkerSlot)));
+	return add_size(offsetof(StreamingShared, slots), mul_size(SLOT_COUNT, sizeof(WorkerSlot)));
 }
 
 static void
@@ -112,7 +112,7 @@ initialize_shared(void)
 	SpinLockInit(&shared->mutex);
 }
 
-const SharedArea ahead_area = {
+const SharedArea streaming_area = {
 	.name = "pg_quorum ahead",
 	.pointer = &shared,
 	.get_size = shared_size,
@@ -128,28 +128,28 @@ is_any_working(void)
 static bool
 has_task(const WorkerSlot *slot)
 {
-	return slot->state != AHEAD_FREE && slot->state != AHEAD_IDLE;
+	return slot->state != STREAMING_FREE && slot->state != STREAMING_IDLE;
 }
 
-/* Publishes the slowest worker's progress; see ahead_note_performed().  The caller holds the mutex. */
+/* Publishes the slowest worker's progress; see streaming_report_applied().  The caller holds the mutex. */
 static void
 publish_progress(void)
 {
 	uint64		least = 0;
 
 	FOREACH_SLOT(slot)
-		if ((slot->state == AHEAD_STARTING || slot->state == AHEAD_WORKING) && slot->performed_index != 0)
-			least = least == 0 ? slot->performed_index : Min(least, slot->performed_index);
+		if ((slot->state == STREAMING_STARTING || slot->state == STREAMING_WORKING) && slot->streamed_index != 0)
+			least = least == 0 ? slot->streamed_index : Min(least, slot->streamed_index);
 	pg_atomic_write_u64(&QuorumShmem->performed_ahead, least);
 }
 
 /* The caller holds the mutex. */
 static void
-set_state(WorkerSlot *slot, AheadState state)
+set_state(WorkerSlot *slot, StreamingState state)
 {
 	bool		had_task = has_task(slot);
 
-	shared->queued += (state == AHEAD_QUEUED) - (slot->state == AHEAD_QUEUED);
+	shared->queued += (state == STREAMING_QUEUED) - (slot->state == STREAMING_QUEUED);
 	slot->state = state;
 	shared->working += (int) has_task(slot) - (int) had_task;
 	publish_progress();
@@ -159,10 +159,10 @@ set_state(WorkerSlot *slot, AheadState state)
 static void
 free_slot(WorkerSlot *slot)
 {
-	set_state(slot, AHEAD_FREE);
+	set_state(slot, STREAMING_FREE);
 	slot->pid = 0;
 	slot->process = NULL;
-	while (shared->used > 0 && shared->slots[shared->used - 1].state == AHEAD_FREE)
+	while (shared->used > 0 && shared->slots[shared->used - 1].state == STREAMING_FREE)
 		shared->used--;
 }
 
@@ -173,28 +173,28 @@ enqueue(WorkerSlot *slot, WorkerSlot request, int64 now)
 	*slot = (WorkerSlot) {
 		.state = slot->state, .ticket = request.ticket, .since_us = now, .task = request.task,
 		.database = request.database, .may_wait = request.may_wait,
-		.performed_index = request.task.is_for_request ? 0 : request.task.first_index
+		.streamed_index = request.task.is_for_request ? 0 : request.task.first_index
 	};
-	set_state(slot, AHEAD_QUEUED);
+	set_state(slot, STREAMING_QUEUED);
 }
 
 /* ---- apply worker ---- */
 
 static bool
-is_same_task(const AheadTask *one, const AheadTask *other)
+is_same_task(const StreamingTask *one, const StreamingTask *other)
 {
 	return one->group == other->group && one->origin == other->origin && one->incarnation == other->incarnation;
 }
 
 /* Returns that transaction's slot, or NULL.  The caller holds the mutex. */
 static WorkerSlot *
-find_slot(const AheadTask *task, int64 now)
+find_slot(const StreamingTask *task, int64 now)
 {
 	WorkerSlot *found = NULL;
 
 	FOREACH_SLOT(slot)
 	{
-		if (slot->state == AHEAD_STARTING && now - slot->since_us > START_TIMEOUT_MS * INT64CONST(1000))
+		if (slot->state == STREAMING_STARTING && now - slot->since_us > START_TIMEOUT_MS * INT64CONST(1000))
 			free_slot(slot);
 		if (has_task(slot) && is_same_task(&slot->task, task))
 			found = slot;
@@ -211,7 +211,7 @@ end_a_worker(bool only_early)
 
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (slot->state == AHEAD_WORKING && !slot->is_leaving && (slot->task.is_early || !only_early) &&
+		if (slot->state == STREAMING_WORKING && !slot->is_leaving && (slot->task.is_early || !only_early) &&
 			(found == NULL || slot->ticket > found->ticket))
 			found = slot;
 	if (found != NULL)
@@ -224,9 +224,9 @@ end_a_worker(bool only_early)
 }
 
 bool
-ahead_free_a_process(void)
+streaming_evict_busy(void)
 {
-	return ahead_evict_idle() || end_a_worker(false);
+	return streaming_evict_idle() || end_a_worker(false);
 }
 
 /* ---- the queue, in the apply worker ---- */
@@ -238,13 +238,13 @@ first_queued(void)
 
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (slot->state == AHEAD_QUEUED && (first == NULL || slot->ticket < first->ticket))
+		if (slot->state == STREAMING_QUEUED && (first == NULL || slot->ticket < first->ticket))
 			first = slot;
 	SpinLockRelease(&shared->mutex);
 	return first;
 }
 
-/* An idle process in the same database is better than a new one.  ahead_wake() wakes it. */
+/* An idle process in the same database is better than a new one.  streaming_wake() wakes it. */
 static bool
 give_to_idle_worker(WorkerSlot *queued)
 {
@@ -252,14 +252,14 @@ give_to_idle_worker(WorkerSlot *queued)
 
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (!is_given && slot->state == AHEAD_IDLE && !slot->is_leaving &&
+		if (!is_given && slot->state == STREAMING_IDLE && !slot->is_leaving &&
 			slot->task.database_tag == queued->task.database_tag)
 		{
 			queued->pid = slot->pid;
 			queued->process = slot->process;
 			*slot = *queued;
-			slot->state = AHEAD_IDLE;
-			set_state(slot, AHEAD_WORKING);
+			slot->state = STREAMING_IDLE;
+			set_state(slot, STREAMING_WORKING);
 			free_slot(queued);
 			is_given = true;
 		}
@@ -268,7 +268,7 @@ give_to_idle_worker(WorkerSlot *queued)
 }
 
 static void
-change_state(WorkerSlot *slot, AheadState state, int64 since_us)
+change_state(WorkerSlot *slot, StreamingState state, int64 since_us)
 {
 	SpinLockAcquire(&shared->mutex);
 	slot->since_us = since_us;
@@ -287,13 +287,13 @@ start_process(WorkerSlot *slot)
 	worker_describe(&worker, STREAMING_WORKER_NAME, "quorum_ahead_worker_main", BGW_NEVER_RESTART);
 	worker_set_database(&worker, slot->database);
 	worker.bgw_main_arg = UInt32GetDatum((uint32) slot->ticket);
-	change_state(slot, AHEAD_STARTING, monotonic_us());
+	change_state(slot, STREAMING_STARTING, monotonic_us());
 	if (RegisterDynamicBackgroundWorker(&worker, NULL))
 	{
 		next_eviction = 0;
 		return true;
 	}
-	change_state(slot, AHEAD_QUEUED, queued_us);
+	change_state(slot, STREAMING_QUEUED, queued_us);
 	if (interval_is_due(&next_eviction, EVICTION_MS))
 		(void) worker_slots_evict();
 	return false;
@@ -307,7 +307,7 @@ start_process(WorkerSlot *slot)
  * parallel query can then take the last one for hours, and each writer would keep its locks in vain.
  */
 static int
-patience_ms(const WorkerSlot *slot, bool may_grow)
+max_wait_ms(const WorkerSlot *slot, bool may_grow)
 {
 	if (!slot->may_wait)
 		return SHORT_WAIT_MS;
@@ -318,7 +318,7 @@ patience_ms(const WorkerSlot *slot, bool may_grow)
 static bool
 keep_waiting(WorkerSlot *slot, int64 had_worker_us, bool may_grow)
 {
-	if (ms_since(slot->may_wait ? Max(slot->since_us, had_worker_us) : slot->since_us) >= patience_ms(slot, may_grow))
+	if (ms_since(slot->may_wait ? Max(slot->since_us, had_worker_us) : slot->since_us) >= max_wait_ms(slot, may_grow))
 		return false;
 	if (slot->is_logged || !slot->may_wait || ms_since(slot->since_us) < SHORT_WAIT_MS)
 		return true;
@@ -335,9 +335,9 @@ keep_waiting(WorkerSlot *slot, int64 had_worker_us, bool may_grow)
 
 /* A transaction that is still open when a new leader term begins cannot commit. */
 static bool
-is_of_ended_term(const AheadTask *task)
+is_of_ended_term(const StreamingTask *task)
 {
-	uint64		term_index = pg_atomic_read_u64(&OfficeShmem->opened_index);
+	uint64		term_index = pg_atomic_read_u64(&LeaderTermShmem->opened_index);
 
 	return task->first_index < term_index && term_index <= turn_applied_index();
 }
@@ -374,17 +374,17 @@ serve_queue(int slots, bool may_grow)
 }
 
 void
-ahead_start_queued(void)
+streaming_start_queued(void)
 {
 	static Deadline next_attempt = 0;
 	bool		may_grow;
 	int			slots;
 
-	if (!ahead_has_queue() || !interval_is_due(&next_attempt, AHEAD_QUEUE_POLL_MS / 2))
+	if (!streaming_has_queue() || !interval_is_due(&next_attempt, STREAMING_QUEUE_POLL_MS / 2))
 		return;
 	slots = worker_slots_for_streams(&may_grow);
 	if (serve_queue(slots, may_grow))
-		ahead_wake();
+		streaming_wake();
 }
 
 /* Returns NULL if all are in use.  The caller holds the mutex. */
@@ -392,14 +392,14 @@ static WorkerSlot *
 find_free_slot(void)
 {
 	FOREACH_SLOT(slot)
-		if (slot->state == AHEAD_FREE)
+		if (slot->state == STREAMING_FREE)
 			return slot;
 	return shared->used < SLOT_COUNT ? &shared->slots[shared->used++] : NULL;
 }
 
-/* Gives the transaction a worker, or a place in the queue, or neither.  The caller calls ahead_wake(). */
+/* Gives the transaction a worker, or a place in the queue, or neither.  The caller calls streaming_wake(). */
 static void
-add_task(const AheadTask *task, bool may_wait)
+add_task(const StreamingTask *task, bool may_wait)
 {
 	Oid			database = task->database_tag != 0 ? round_find_database(task->database_tag) : InvalidOid;
 	int64		now = monotonic_us();
@@ -433,58 +433,58 @@ add_task(const AheadTask *task, bool may_wait)
  * If that was before COMMIT, the worker may be gone when COMMIT begins, and another one starts over.
  */
 void
-ahead_note_piece(const LogItem *item)
+streaming_note_chunk(const LogItem *item)
 {
-	char		bytes[PIECE_HEAD_BYTES];
-	PieceHead	head;
+	char		bytes[CHUNK_HEAD_BYTES];
+	ChunkHead	head;
 	LogItem		first;
 
 	if (item->origin == QuorumShmem->identity.node_id || item->verdict != LOG_VERDICT_PIECE)
 		return;
 	chosen_log_read_head(item, bytes, sizeof(bytes));
-	if (!piece_peek(bytes, sizeof(bytes), &head))
+	if (!chunk_peek(bytes, sizeof(bytes), &head))
 		return;
-	if (head.kind == PIECE_DATA && head.number == PIECES_SIDE_BY_SIDE)
-		add_task(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
+	if (head.kind == CHUNK_DATA && head.number == CHUNKS_IN_FLIGHT)
+		add_task(&(StreamingTask) {item->origin, item->incarnation, head.group, head.earlier_index,
 							   false, entry_database_tag(item), head.is_early}, !head.is_early);
-	if (head.kind == PIECE_COMMITTING && head.earlier_index > 0 && head.earlier_index < item->index &&
+	if (head.kind == CHUNK_COMMITTING && head.earlier_index > 0 && head.earlier_index < item->index &&
 		chosen_log_try_read_item(head.earlier_index, &first))
-		add_task(&(AheadTask) {item->origin, item->incarnation, head.group, head.earlier_index,
+		add_task(&(StreamingTask) {item->origin, item->incarnation, head.group, head.earlier_index,
 							   false, entry_database_tag(&first)}, true);
-	if (head.kind == PIECE_GIVEN_UP)
-		ahead_cancel(item, head.group); /* it may be in a long statement, not reading the log */
+	if (head.kind == CHUNK_CANCELED)
+		streaming_cancel(item, head.group); /* it may be in a long statement, not reading the log */
 }
 
 void
-ahead_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait)
+streaming_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait)
 {
-	add_task(&(AheadTask) {request->origin, request->incarnation, group, request->index, true, tag}, may_wait);
+	add_task(&(StreamingTask) {request->origin, request->incarnation, group, request->index, true, tag}, may_wait);
 }
 
 bool
-ahead_is_started(const LogItem *request, uint64 group)
+streaming_is_started(const LogItem *request, uint64 group)
 {
 	int64		now = monotonic_us();
 	bool		is_started;
 
 	SpinLockAcquire(&shared->mutex);
-	is_started = find_slot(&(AheadTask) {request->origin, request->incarnation, group}, now) != NULL;
+	is_started = find_slot(&(StreamingTask) {request->origin, request->incarnation, group}, now) != NULL;
 	SpinLockRelease(&shared->mutex);
 	return is_started;
 }
 
 void
-ahead_cancel(const LogItem *request, uint64 group)
+streaming_cancel(const LogItem *request, uint64 group)
 {
 	int64		now = monotonic_us();
 	WorkerSlot *slot;
 	int			pid = 0;
 
 	SpinLockAcquire(&shared->mutex);
-	slot = find_slot(&(AheadTask) {request->origin, request->incarnation, group}, now);
-	if (slot != NULL && (slot->state == AHEAD_QUEUED || slot->state == AHEAD_STARTING))
+	slot = find_slot(&(StreamingTask) {request->origin, request->incarnation, group}, now);
+	if (slot != NULL && (slot->state == STREAMING_QUEUED || slot->state == STREAMING_STARTING))
 		free_slot(slot);
-	else if (slot != NULL && slot->state == AHEAD_WORKING)
+	else if (slot != NULL && slot->state == STREAMING_WORKING)
 	{
 		pid = slot->pid;
 		slot->may_wait = false;
@@ -495,7 +495,7 @@ ahead_cancel(const LogItem *request, uint64 group)
 }
 
 void
-ahead_wake(void)
+streaming_wake(void)
 {
 	if (!is_any_working())
 		return;
@@ -503,7 +503,7 @@ ahead_wake(void)
 	{
 		PGPROC	   *process = *(PGPROC *volatile *) &slot->process;
 
-		if (process != NULL && *(volatile AheadState *) &slot->state != AHEAD_IDLE)
+		if (process != NULL && *(volatile StreamingState *) &slot->state != STREAMING_IDLE)
 			SetLatch(&process->procLatch);
 	}
 }
@@ -516,7 +516,7 @@ ahead_wake(void)
 static WorkerSlot *
 hand_over(const LogItem *item, uint64 group)
 {
-	AheadTask	task = {item->origin, item->incarnation, group, 0};
+	StreamingTask task = {item->origin, item->incarnation, group, 0};
 	WorkerSlot *found = NULL;
 
 	SpinLockAcquire(&shared->mutex);
@@ -524,13 +524,13 @@ hand_over(const LogItem *item, uint64 group)
 	{
 		if (!has_task(slot) || !is_same_task(&slot->task, &task))
 			continue;
-		if (slot->state == AHEAD_QUEUED || slot->state == AHEAD_STARTING)
+		if (slot->state == STREAMING_QUEUED || slot->state == STREAMING_STARTING)
 		{
 			free_slot(slot);
 			continue;
 		}
 		slot->entry_index = item->index;
-		set_state(slot, AHEAD_IN_TURN);
+		set_state(slot, STREAMING_FINAL_ENTRY);
 		found = slot;
 	}
 	SpinLockRelease(&shared->mutex);
@@ -538,14 +538,14 @@ hand_over(const LogItem *item, uint64 group)
 }
 
 static bool
-is_in_turn(const WorkerSlot *slot, uint64 index)
+has_final_entry(const WorkerSlot *slot, uint64 index)
 {
-	bool		is_in_turn;
+	bool		has_final_entry;
 
 	SpinLockAcquire(&shared->mutex);
-	is_in_turn = slot->state == AHEAD_IN_TURN && slot->entry_index == index;
+	has_final_entry = slot->state == STREAMING_FINAL_ENTRY && slot->entry_index == index;
 	SpinLockRelease(&shared->mutex);
-	return is_in_turn;
+	return has_final_entry;
 }
 
 static WorkerSlot *
@@ -560,13 +560,13 @@ find_worker(const LogItem *item)
 }
 
 bool
-ahead_finish(const LogItem *item)
+streaming_finish(const LogItem *item)
 {
 	WorkerSlot *slot = is_any_working() ? find_worker(item) : NULL;
 
 	if (slot != NULL)
-		ahead_wake();
-	while (slot != NULL && turn_applied_index() < item->index && is_in_turn(slot, item->index))
+		streaming_wake();
+	while (slot != NULL && turn_applied_index() < item->index && has_final_entry(slot, item->index))
 	{
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_APPLY_MAIN);
 	}
@@ -579,13 +579,13 @@ ahead_finish(const LogItem *item)
 /* ---- any process ---- */
 
 bool
-ahead_has_queue(void)
+streaming_has_queue(void)
 {
 	return shared->queued > 0;
 }
 
 int
-ahead_count(void)
+streaming_count(void)
 {
 	return shared->working;
 }
@@ -597,12 +597,12 @@ describe_stream(const WorkerSlot *slot)
 	const volatile PGPROC *process = slot->process;
 	StreamState state = process == NULL || process->waitLock != NULL ? STREAM_BLOCKED : STREAM_WORKING;
 
-	return (ReportedStream) {slot->task.group, slot->state == AHEAD_QUEUED ? STREAM_QUEUED : state,
+	return (ReportedStream) {slot->task.group, slot->state == STREAMING_QUEUED ? STREAM_QUEUED : state,
 							 slot->chunks, slot->chunk_us};
 }
 
 int
-ahead_list_streams(ReportedStream *streams)
+streaming_list_streams(ReportedStream *streams)
 {
 	int			count = 0;
 
@@ -610,24 +610,24 @@ ahead_list_streams(ReportedStream *streams)
 		return 0;
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (count < REPORT_MAX_STREAMS && (slot->state == AHEAD_STARTING || slot->state == AHEAD_WORKING))
+		if (count < REPORT_MAX_STREAMS && (slot->state == STREAMING_STARTING || slot->state == STREAMING_WORKING))
 			streams[count++] = describe_stream(slot);
 	FOREACH_SLOT(slot)
-		if (count < REPORT_MAX_STREAMS && slot->state == AHEAD_QUEUED)
+		if (count < REPORT_MAX_STREAMS && slot->state == STREAMING_QUEUED)
 			streams[count++] = describe_stream(slot);
 	SpinLockRelease(&shared->mutex);
 	return count;
 }
 
 bool
-ahead_evict_idle(void)
+streaming_evict_idle(void)
 {
 	WorkerSlot *oldest = NULL;
 	PGPROC	   *process = NULL;
 
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (slot->state == AHEAD_IDLE && !slot->is_leaving && (oldest == NULL || slot->ticket < oldest->ticket))
+		if (slot->state == STREAMING_IDLE && !slot->is_leaving && (oldest == NULL || slot->ticket < oldest->ticket))
 			oldest = slot;
 	if (oldest != NULL)
 	{
@@ -643,7 +643,7 @@ ahead_evict_idle(void)
 /* ---- lock watcher ---- */
 
 bool
-ahead_is_working(int pid)
+streaming_is_working(int pid)
 {
 	bool		found = false;
 
@@ -651,22 +651,22 @@ ahead_is_working(int pid)
 		return false;
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		found |= slot->state == AHEAD_WORKING && slot->pid == pid;
+		found |= slot->state == STREAMING_WORKING && slot->pid == pid;
 	SpinLockRelease(&shared->mutex);
 	return found;
 }
 
 bool
-ahead_give_way(int pid)
+streaming_abort_worker(int pid)
 {
-	if (!ahead_is_working(pid))
+	if (!streaming_is_working(pid))
 		return false;
 	(void) kill(pid, SIGINT);
 	return true;
 }
 
 int
-ahead_next_in_turn(int *slot)
+streaming_next_with_final_entry(int *slot)
 {
 	int			pid = 0;
 
@@ -674,7 +674,7 @@ ahead_next_in_turn(int *slot)
 		return 0;
 	SpinLockAcquire(&shared->mutex);
 	for (; *slot < shared->used && pid == 0; ++*slot)
-		if (shared->slots[*slot].state == AHEAD_IN_TURN)
+		if (shared->slots[*slot].state == STREAMING_FINAL_ENTRY)
 			pid = shared->slots[*slot].pid;
 	SpinLockRelease(&shared->mutex);
 	return pid;
@@ -694,7 +694,7 @@ leave(int code, Datum argument)
 	if (own == NULL)
 		return;
 	SpinLockAcquire(&shared->mutex);
-	if (own->state == AHEAD_WORKING && own->is_leaving && own->may_wait)
+	if (own->state == STREAMING_WORKING && own->is_leaving && own->may_wait)
 		enqueue(own, *own, now);
 	else
 		free_slot(own);
@@ -704,13 +704,13 @@ leave(int code, Datum argument)
 }
 
 bool
-ahead_begin(Datum argument, AheadTask *task)
+streaming_begin(Datum argument, StreamingTask *task)
 {
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
-		if (slot->state == AHEAD_STARTING && (uint32) slot->ticket == DatumGetUInt32(argument))
+		if (slot->state == STREAMING_STARTING && (uint32) slot->ticket == DatumGetUInt32(argument))
 		{
-			set_state(slot, AHEAD_WORKING);
+			set_state(slot, STREAMING_WORKING);
 			slot->pid = MyProcPid;
 			slot->process = MyProc;
 			*task = slot->task;
@@ -725,7 +725,7 @@ ahead_begin(Datum argument, AheadTask *task)
 
 /* On the last check, the slot is freed under the same lock, so that no task is lost. */
 static bool
-take_next_task(AheadTask *task, bool is_last_check)
+take_next_task(StreamingTask *task, bool is_last_check)
 {
 	bool		is_given;
 
@@ -742,14 +742,14 @@ take_next_task(AheadTask *task, bool is_last_check)
 }
 
 bool
-ahead_linger(AheadTask *task)
+streaming_linger(StreamingTask *task)
 {
 	Deadline	deadline = deadline_in_ms(LINGER_MS);
 
 	/* A command that needs this database vacant terminates us, like its database worker. */
 	request_index = 0;
 	SpinLockAcquire(&shared->mutex);
-	set_state(own, AHEAD_IDLE);
+	set_state(own, STREAMING_IDLE);
 	SpinLockRelease(&shared->mutex);
 	shmem_wake_apply();
 	pgstat_report_activity(STATE_IDLE, NULL);
@@ -764,40 +764,40 @@ ahead_linger(AheadTask *task)
 }
 
 void
-ahead_note_request(uint64 index)
+streaming_note_request(uint64 index)
 {
 	request_index = index;
-	ahead_note_performed(0);	/* all its chunks have been sent */
+	streaming_report_applied(0);	/* all its chunks have been sent */
 }
 
 bool
-ahead_is_confirming(void)
+streaming_is_confirming(void)
 {
-	return request_index != 0 && ahead_is_before_turn();
+	return request_index != 0 && streaming_awaits_final_entry();
 }
 
 void
-ahead_set_insisting(bool is_insisting)
+streaming_set_insisting(bool is_insisting)
 {
 	insists = is_insisting;
 }
 
 bool
-ahead_is_insisting(void)
+streaming_is_insisting(void)
 {
-	return (insists || request_index != 0) && ahead_is_before_turn();
+	return (insists || request_index != 0) && streaming_awaits_final_entry();
 }
 
 /* A transaction from an earlier leader term cannot commit, and a lost primary may never cancel it. */
 bool
-ahead_is_outdated(void)
+streaming_is_outdated(void)
 {
-	return ahead_is_confirming() &&
-		(pg_atomic_read_u64(&OfficeShmem->opened_index) > request_index || known_node_is_lost(own->task.origin));
+	return streaming_is_confirming() &&
+		(pg_atomic_read_u64(&LeaderTermShmem->opened_index) > request_index || known_node_is_lost(own->task.origin));
 }
 
 void
-ahead_note_chunks(uint32 count, uint32 chunk_us)
+streaming_report_chunks(uint32 count, uint32 chunk_us)
 {
 	SpinLockAcquire(&shared->mutex);
 	own->chunks = count;
@@ -806,27 +806,27 @@ ahead_note_chunks(uint32 count, uint32 chunk_us)
 }
 
 void
-ahead_note_performed(uint64 index)
+streaming_report_applied(uint64 index)
 {
 	SpinLockAcquire(&shared->mutex);
-	own->performed_index = index;
+	own->streamed_index = index;
 	publish_progress();
 	SpinLockRelease(&shared->mutex);
 }
 
 bool
-ahead_is_before_turn(void)
+streaming_awaits_final_entry(void)
 {
-	return own != NULL && *(volatile AheadState *) &own->state != AHEAD_IN_TURN;
+	return own != NULL && *(volatile StreamingState *) &own->state != STREAMING_FINAL_ENTRY;
 }
 
 uint64
-ahead_entry_index(void)
+streaming_entry_index(void)
 {
 	uint64		entry_index;
 
 	SpinLockAcquire(&shared->mutex);
-	entry_index = own->state == AHEAD_IN_TURN ? own->entry_index : 0;
+	entry_index = own->state == STREAMING_FINAL_ENTRY ? own->entry_index : 0;
 	SpinLockRelease(&shared->mutex);
 	return entry_index;
 }

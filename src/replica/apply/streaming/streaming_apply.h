@@ -1,10 +1,10 @@
 /*
- * ahead.h
+ * streaming_apply.h
  *	  Streaming apply: other nodes' large transactions are applied while their chunks arrive, so
  *	  that they cause no long wait when they commit.
  *
  * The apply worker skips chunks, since they have no effect by themselves.  For a transaction with
- * several chunks it starts a separate worker (ahead_worker.c), which applies them in a local
+ * several chunks it starts a separate worker (streaming_worker.c), which applies them in a local
  * transaction and waits.  When the final entry is certified and next in commit order, the apply
  * worker hands it to that worker.  Until then, the worker is treated like any local client: it is
  * aborted if it blocks an entry, and the apply worker later applies the large transaction from the
@@ -16,87 +16,87 @@
  *
  * Chunks may also arrive while the transaction still runs (transaction/commit/early_chunks.h).
  *
- * If there is no slot of max_worker_processes for it (ipc/worker_slots.h), a transaction waits in a
- * queue.  Its writer sees that in this node's reports, and holds the final entry back
+ * If there is no slot of max_worker_processes for it (ipc/apply/worker_slots.h), a transaction waits in
+ * a queue.  Its writer sees that in this node's reports, and holds the final entry back
  * (transaction/commit/stream_wait.h).  The queue is in log order, so that all replicas work on the same
  * transactions.
  *
  * Shared memory: a slot for each transaction or idle worker, protected by a spinlock.
  */
-#ifndef QUORUM_AHEAD_H
-#define QUORUM_AHEAD_H
+#ifndef QUORUM_STREAMING_APPLY_H
+#define QUORUM_STREAMING_APPLY_H
 
 #include "postgres.h"
 
 #include "base/util/shared_area.h"
-#include "ipc/node_report.h"
+#include "ipc/status/node_report.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/writeset.h"
 
-extern const SharedArea ahead_area;
+extern const SharedArea streaming_area;
 
 /* ---- apply worker ---- */
 
 /* Call before skipping a chunk. */
-extern void ahead_note_piece(const LogItem *item);
+extern void streaming_note_chunk(const LogItem *item);
 
 /*
  * These are for the transaction of a request for confirmation.  Only one that may wait joins the queue
  * if workers are scarce.  It counts as started while it is there.
  */
-extern void ahead_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait);
-extern bool ahead_is_started(const LogItem *request, uint64 group);
-extern void ahead_cancel(const LogItem *request, uint64 group);
+extern void streaming_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait);
+extern bool streaming_is_started(const LogItem *request, uint64 group);
+extern void streaming_cancel(const LogItem *request, uint64 group);
 
 /* Starts workers for the queue.  While there is a queue, call it at least this often. */
-#define AHEAD_QUEUE_POLL_MS 10
-extern void ahead_start_queued(void);
+#define STREAMING_QUEUE_POLL_MS 10
+extern void streaming_start_queued(void);
 
 /*
  * Ends a worker that does not have its final entry, to free its slot.  Its transaction returns to the
  * queue.  Returns false if there is none.
  */
-extern bool ahead_free_a_process(void);
+extern bool streaming_evict_busy(void);
 
 /* Wakes the streaming apply workers after the applied index has advanced. */
-extern void ahead_wake(void);
+extern void streaming_wake(void);
 
 /*
  * Call for a certified entry that is next in commit order.  Returns true if a streaming apply
  * worker has applied it and advanced the applied index, or false if the caller must apply it.
  */
-extern bool ahead_finish(const LogItem *item);
+extern bool streaming_finish(const LogItem *item);
 
 /* ---- any process ---- */
 
-extern bool ahead_has_queue(void);
+extern bool streaming_has_queue(void);
 
 /* The transactions that have a worker or wait for one. */
-extern int	ahead_count(void);
+extern int	streaming_count(void);
 
 /* Describes up to REPORT_MAX_STREAMS of them, those with a worker first.  Returns the number. */
-extern int	ahead_list_streams(ReportedStream *streams);
+extern int	streaming_list_streams(ReportedStream *streams);
 
 /* Tells an idle worker to exit.  Returns false if there is none. */
-extern bool ahead_evict_idle(void);
+extern bool streaming_evict_idle(void);
 
 /* ---- lock watcher ---- */
 
 /* Aborts a streaming apply worker.  Returns false if pid is not one, or already has its final entry. */
-extern bool ahead_give_way(int pid);
+extern bool streaming_abort_worker(int pid);
 
 /* Is that process a streaming apply worker that does not have its final entry yet? */
-extern bool ahead_is_working(int pid);
+extern bool streaming_is_working(int pid);
 
 /*
  * Iterates over the workers that are applying a final entry, and therefore must not be blocked.
  * Start with *slot = 0.  Returns the next pid, or 0 at the end.
  */
-extern int	ahead_next_in_turn(int *slot);
+extern int	streaming_next_with_final_entry(int *slot);
 
-/* ---- ahead_worker.c ---- */
+/* ---- streaming_worker.c ---- */
 
-typedef struct AheadTask
+typedef struct StreamingTask
 {
 	uint32		origin;
 	uint64		incarnation;
@@ -105,45 +105,45 @@ typedef struct AheadTask
 	bool		is_for_request; /* it was started by a request for confirmation */
 	uint32		database_tag;
 	bool		is_early;		/* it was started before the transaction's COMMIT */
-} AheadTask;
+} StreamingTask;
 
 /* Attaches this process to its slot until it exits.  Returns false if the task is gone. */
-extern bool ahead_begin(Datum argument, AheadTask *task);
+extern bool streaming_begin(Datum argument, StreamingTask *task);
 
 /* After a commit: offers this process for the next transaction.  Returns false if none came. */
-extern bool ahead_linger(AheadTask *task);
+extern bool streaming_linger(StreamingTask *task);
 
 /* Records that the transaction is being confirmed, for the request at that index. */
-extern void ahead_note_request(uint64 index);
+extern void streaming_note_request(uint64 index);
 
 /* While this is set, sessions that block the worker get only the grace period, as in a confirmation. */
-extern void ahead_set_insisting(bool is_insisting);
+extern void streaming_set_insisting(bool is_insisting);
 
 /*
  * These three are safe in a signal handler.  A transaction is outdated if its primary is lost or has
  * been replaced.
  */
-extern bool ahead_is_confirming(void);
-extern bool ahead_is_insisting(void);
-extern bool ahead_is_outdated(void);
+extern bool streaming_is_confirming(void);
+extern bool streaming_is_insisting(void);
+extern bool streaming_is_outdated(void);
 
 /* Returns the index of the final entry, or 0 if it has not been handed over yet. */
-extern uint64 ahead_entry_index(void);
+extern uint64 streaming_entry_index(void);
 
 /* For the writer: so many chunks are applied, and lately each has taken so long. */
-#define AHEAD_ALL_CHUNKS PG_UINT32_MAX	/* the rest has to wait for the final entry */
-extern void ahead_note_chunks(uint32 count, uint32 chunk_us);
+#define STREAMING_ALL_CHUNKS PG_UINT32_MAX	/* the rest has to wait for the final entry */
+extern void streaming_report_chunks(uint32 count, uint32 chunk_us);
 
 /*
  * For flow control, and for writers of release 1.3 or older, which know only the slowest worker.
  * Reports that chunks up to that index are applied. 0 means that this worker will not continue
  * before the final entry or the next early chunk, so no sender must wait for it.
  */
-extern void ahead_note_performed(uint64 index);
+extern void streaming_report_applied(uint64 index);
 
 /* Is this a streaming apply worker without its final entry?  Lock-free, so safe in a signal handler. */
-extern bool ahead_is_before_turn(void);
+extern bool streaming_awaits_final_entry(void);
 
 extern PGDLLEXPORT void quorum_ahead_worker_main(Datum argument);
 
-#endif							/* QUORUM_AHEAD_H */
+#endif							/* QUORUM_STREAMING_APPLY_H */

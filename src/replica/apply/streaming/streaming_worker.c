@@ -1,7 +1,7 @@
 /*
- * ahead_worker.c
+ * streaming_worker.c
  *	  The streaming apply worker, which applies one large transaction of another node while its
- *	  chunks arrive.  See ahead.h.
+ *	  chunks arrive.  See streaming_apply.h.
  *
  * A chunk is applied once all earlier log entries have been applied here, which includes everything
  * its transaction has seen.  A change that locks out other transactions (DDL, the end of
@@ -47,21 +47,21 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
-#include "ipc/office.h"
-#include "ipc/open_requests.h"
-#include "ipc/position.h"
-#include "ipc/service_changes.h"
-#include "ipc/turn.h"
-#include "log/entries/piece.h"
+#include "ipc/apply/open_requests.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
+#include "ipc/services/service_changes.h"
+#include "log/entries/chunk.h"
 #include "log/markers/marked_commits.h"
-#include "replica/apply/ahead.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
-#include "replica/apply/confirm_request.h"
-#include "replica/apply/lock_checks.h"
+#include "replica/apply/chunk_reader.h"
+#include "replica/apply/confirm/confirm_request.h"
+#include "replica/apply/confirm/tentative.h"
+#include "replica/apply/locks/lock_checks.h"
 #include "replica/apply/operations.h"
-#include "replica/apply/piece_reader.h"
-#include "replica/apply/tentative.h"
+#include "replica/apply/streaming/streaming_apply.h"
 #include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
@@ -73,29 +73,29 @@
  * Limits the wait for a chunk or a lock.  The sender may be gone, and other transactions may be
  * waiting for this worker's locks.
  */
-#define PATIENCE_MS 30000
+#define TIMEOUT_MS 30000
 #define SILENCE_MS 5000			/* the limit while others wait for a worker slot */
-#define INITIAL_PIECES 64
+#define INITIAL_CHUNKS 64
 
 /* Before COMMIT: how often to look for processes that wait for this one, and how long to wait for a lock. */
 #define YIELD_CHECK_MS 200
 #define EARLY_LOCK_TIMEOUT_MS 1000
 
-typedef struct Ahead
+typedef struct StreamedTransaction
 {
-	AheadTask	task;
+	StreamingTask task;
 	uint64		next_index;		/* next log entry to examine */
 	uint64	   *indexes;		/* log index by chunk number; 0 if not yet seen */
 	uint32		capacity;
-	uint32		performed;		/* number of chunks added to the stream */
-	uint32		performed_ahead;	/* of these, how many were applied before the final entry */
+	uint32		applied_count;	/* number of chunks added to the stream */
+	uint32		applied_before_final;	/* of these, how many were applied before the final entry */
 	bool		must_wait;		/* the next change waits for the final entry */
 	bool		is_running;		/* as of next_index, the transaction has not begun its COMMIT */
 	bool		is_overtaken;	/* its next chunks may depend on entries that others have applied */
 	Deadline	next_yield_check;
 	ChangeStream stream;
 	MemoryContext context;		/* reset after each chunk */
-	Deadline	next_piece_due;
+	Deadline	next_chunk_due;
 	uint64		silence_index;	/* see yield_if_silent() */
 	int64		chunk_us;		/* moving average of the time for one chunk */
 	uint64		committing_index;
@@ -104,9 +104,9 @@ typedef struct Ahead
 	bool		owes_answer;
 	List	   *deferred;		/* WriteSetReader: changes that wait for the decision */
 	List	   *activated;		/* uint64: tables that are to record the index of the final entry */
-} Ahead;
+} StreamedTransaction;
 
-static Ahead ahead;
+static StreamedTransaction streamed;
 static ConfirmAnswer answer = {.outcome = CONFIRM_ASK_AGAIN};	/* sent if the process exits now */
 
 static void examine_new_entries(void);
@@ -116,17 +116,17 @@ transaction_callback(XactEvent event, void *argument)
 {
 	if (event == XACT_EVENT_ABORT)
 		position_at_abort();
-	if (event != XACT_EVENT_COMMIT || ahead.committing_index == 0)
+	if (event != XACT_EVENT_COMMIT || streamed.committing_index == 0)
 		return;
 	position_at_commit();
-	turn_pass(ahead.committing_index);
-	ahead.committing_index = 0;
+	turn_pass(streamed.committing_index);
+	streamed.committing_index = 0;
 }
 
 static const char *
 kind_of_transaction(void)
 {
-	return ahead.task.is_for_request ? "transaction with DDL" : "large transaction";
+	return streamed.task.is_for_request ? "transaction with DDL" : "large transaction";
 }
 
 pg_noreturn static void
@@ -134,28 +134,28 @@ abandon(const char *why)
 {
 	ereport(LOG,
 			(errmsg("streaming apply of a %s from node %u was abandoned: %s", kind_of_transaction(),
-					ahead.task.origin, why)));
+					streamed.task.origin, why)));
 	proc_exit(0);				/* its transaction is rolled back */
 }
 
 static bool
 must_yield(void)
 {
-	return ahead.task.is_early && ahead.is_running;
+	return streamed.task.is_early && streamed.is_running;
 }
 
 static void
-yield_if_in_the_way(void)
+yield_if_blocking(void)
 {
 	MemoryContext old_context;
 
-	if (!must_yield() || !interval_is_due(&ahead.next_yield_check, YIELD_CHECK_MS))
+	if (!must_yield() || !interval_is_due(&streamed.next_yield_check, YIELD_CHECK_MS))
 		return;
-	old_context = MemoryContextSwitchTo(ahead.context);
+	old_context = MemoryContextSwitchTo(streamed.context);
 	if (is_blocking_others())
 		abandon("another process waits for its locks; it starts over at COMMIT");
 	MemoryContextSwitchTo(old_context);
-	MemoryContextReset(ahead.context);
+	MemoryContextReset(streamed.context);
 }
 
 /*
@@ -166,11 +166,11 @@ yield_if_in_the_way(void)
 static void
 yield_if_silent(void)
 {
-	if (!ahead_has_queue() || ms_until(ahead.next_piece_due) > PATIENCE_MS - SILENCE_MS)
-		ahead.silence_index = 0;
-	else if (ahead.silence_index == 0)
-		ahead.silence_index = turn_chosen_index() + 1;
-	else if (ahead.next_index > ahead.silence_index)
+	if (!streaming_has_queue() || ms_until(streamed.next_chunk_due) > TIMEOUT_MS - SILENCE_MS)
+		streamed.silence_index = 0;
+	else if (streamed.silence_index == 0)
+		streamed.silence_index = turn_chosen_index() + 1;
+	else if (streamed.next_index > streamed.silence_index)
 		abandon("its origin is silent, and another transaction needs the worker slot");
 }
 
@@ -187,7 +187,7 @@ apply_tentatively(WriteSetReader *change)
 		*copy = *change;
 		initStringInfo(&copy->data);
 		appendBinaryStringInfo(&copy->data, change->data.data, change->data.len);
-		ahead.deferred = lappend(ahead.deferred, copy);
+		streamed.deferred = lappend(streamed.deferred, copy);
 		return;
 	}
 	if (change->data.data[0] == WRITESET_TABLE_ACTIVATE && change->data.len > (int) sizeof(uint64))
@@ -195,18 +195,18 @@ apply_tentatively(WriteSetReader *change)
 		uint64	   *table_id = palloc(sizeof(uint64));
 
 		*table_id = get_uint64((const uint8 *) change->data.data + 1);
-		ahead.activated = lappend(ahead.activated, table_id);
+		streamed.activated = lappend(streamed.activated, table_id);
 	}
-	apply_perform_changes(change, 0, ahead.task.origin);
+	apply_all_changes(change, 0, streamed.task.origin);
 }
 
 /* The load that follows would otherwise be applied after COMMIT, while all reads here wait for it. */
 static void
 apply_truncate(WriteSetReader *change)
 {
-	ahead_set_insisting(true);
-	apply_perform_changes(change, 0, ahead.task.origin);
-	ahead_set_insisting(false);
+	streaming_set_insisting(true);
+	apply_all_changes(change, 0, streamed.task.origin);
+	streaming_set_insisting(false);
 }
 
 /*
@@ -218,20 +218,20 @@ apply_buffered_changes(uint64 entry_index)
 {
 	WriteSetReader changes;
 
-	while (!ahead.must_wait && change_stream_take(&ahead.stream, &changes))
+	while (!streamed.must_wait && change_stream_take(&streamed.stream, &changes))
 	{
 		if (entry_index != 0 || operation_has((uint8) changes.data.data[0], OPERATION_STREAMED))
-			apply_perform_changes(&changes, entry_index, ahead.task.origin);
-		else if (ahead.is_confirming)
+			apply_all_changes(&changes, entry_index, streamed.task.origin);
+		else if (streamed.is_confirming)
 			apply_tentatively(&changes);
-		else if (changes.data.data[0] == WRITESET_TRUNCATE && !writer_is_each_node())
+		else if (changes.data.data[0] == WRITESET_TRUNCATE && !writer_is_multi_primary())
 			apply_truncate(&changes);
 		else
 		{
-			change_stream_put_back(&ahead.stream, &changes);
-			ahead.must_wait = true;
-			ahead_note_performed(0);
-			ahead_note_chunks(AHEAD_ALL_CHUNKS, 0);
+			change_stream_put_back(&streamed.stream, &changes);
+			streamed.must_wait = true;
+			streaming_report_applied(0);
+			streaming_report_chunks(STREAMING_ALL_CHUNKS, 0);
 		}
 	}
 }
@@ -239,48 +239,48 @@ apply_buffered_changes(uint64 entry_index)
 static void
 note_speed(int64 took_us)
 {
-	ahead.chunk_us += ahead.performed == 1 ? took_us : (took_us - ahead.chunk_us) / 4;
-	ahead_note_chunks(ahead.performed, (uint32) Min(ahead.chunk_us, PG_UINT32_MAX));
+	streamed.chunk_us += streamed.applied_count == 1 ? took_us : (took_us - streamed.chunk_us) / 4;
+	streaming_report_chunks(streamed.applied_count, (uint32) Min(streamed.chunk_us, PG_UINT32_MAX));
 }
 
 static void
 apply_chunk(uint64 index, uint64 entry_index)
 {
 	int64		began_us = monotonic_us();
-	MemoryContext old_context = MemoryContextSwitchTo(ahead.context);
+	MemoryContext old_context = MemoryContextSwitchTo(streamed.context);
 	LogItem		item;
 
 	chosen_log_read_item(index, &item);
-	change_stream_put(&ahead.stream, chosen_log_read_payload(&item), item.length);
+	change_stream_put(&streamed.stream, chosen_log_read_payload(&item), item.length);
 	MemoryContextSwitchTo(old_context);
-	MemoryContextReset(ahead.context);
-	ahead.performed++;
+	MemoryContextReset(streamed.context);
+	streamed.applied_count++;
 	apply_buffered_changes(entry_index);
-	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS); /* time spent on a backlog is not waiting */
-	if (ahead.must_wait)
+	streamed.next_chunk_due = deadline_in_ms(TIMEOUT_MS);	/* time spent on a backlog is not waiting */
+	if (streamed.must_wait)
 		return;
 	if (entry_index == 0)
-		ahead.performed_ahead++;
+		streamed.applied_before_final++;
 	note_speed(monotonic_us() - began_us);
-	if (!ahead.is_confirming)
-		ahead_note_performed(index);
+	if (!streamed.is_confirming)
+		streaming_report_applied(index);
 }
 
 static bool
 has_next_chunk(void)
 {
-	return !ahead.must_wait && ahead.performed < ahead.capacity && ahead.indexes[ahead.performed] != 0;
+	return !streamed.must_wait && streamed.applied_count < streamed.capacity && streamed.indexes[streamed.applied_count] != 0;
 }
 
 /* A running transaction sees later commits, which the caches and the row locators of open tables lack. */
 static void
 forget_outdated_state(void)
 {
-	if (!ahead.is_overtaken)
+	if (!streamed.is_overtaken)
 		return;
 	row_apply_close_tables();
 	AcceptInvalidationMessages();
-	ahead.is_overtaken = false;
+	streamed.is_overtaken = false;
 }
 
 static void
@@ -291,14 +291,14 @@ apply_available_chunks(uint64 entry_index)
 	while (has_next_chunk())
 	{
 		CHECK_FOR_INTERRUPTS();
-		yield_if_in_the_way();
+		yield_if_blocking();
 		forget_outdated_state();
-		apply_chunk(ahead.indexes[ahead.performed], entry_index);
+		apply_chunk(streamed.indexes[streamed.applied_count], entry_index);
 		if (entry_index == 0)
-			entry_index = ahead_entry_index();
+			entry_index = streaming_entry_index();
 
 		/* The backlog may take minutes, in which the transaction can end or begin its COMMIT. */
-		if (entry_index == 0 && !ahead.must_wait)
+		if (entry_index == 0 && !streamed.must_wait)
 			examine_new_entries();
 	}
 	row_apply_flush();
@@ -308,18 +308,18 @@ apply_available_chunks(uint64 entry_index)
 /* ---- the log ---- */
 
 static void
-note_piece(uint32 number, uint64 index)
+note_chunk(uint32 number, uint64 index)
 {
-	if (number >= ahead.capacity)
+	if (number >= streamed.capacity)
 	{
-		uint32		capacity = Max(2 * ahead.capacity, number + 1);
+		uint32		capacity = Max(2 * streamed.capacity, number + 1);
 
-		ahead.indexes = repalloc_huge(ahead.indexes, (Size) capacity * sizeof(uint64));
-		memset(ahead.indexes + ahead.capacity, 0, (capacity - ahead.capacity) * sizeof(uint64));
-		ahead.capacity = capacity;
+		streamed.indexes = repalloc_huge(streamed.indexes, (Size) capacity * sizeof(uint64));
+		memset(streamed.indexes + streamed.capacity, 0, (capacity - streamed.capacity) * sizeof(uint64));
+		streamed.capacity = capacity;
 	}
-	ahead.indexes[number] = index;
-	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
+	streamed.indexes[number] = index;
+	streamed.next_chunk_due = deadline_in_ms(TIMEOUT_MS);
 }
 
 static bool
@@ -328,7 +328,7 @@ is_own_last_entry(const LogItem *item)
 	char	   *payload = chosen_log_read_payload(item);
 	WriteSetHeader header;
 	bool		is_own = writeset_peek_header(payload, item->length, &header) && header.piece_count > 0 &&
-		header.piece_group == ahead.task.group;
+		header.piece_group == streamed.task.group;
 
 	pfree(payload);
 	return is_own;
@@ -346,28 +346,28 @@ set_lock_timeout(int timeout_ms)
 static void
 note_running(bool is_running)
 {
-	if (ahead.is_running == is_running)
+	if (streamed.is_running == is_running)
 		return;
-	ahead.is_running = is_running;
-	set_lock_timeout(must_yield() ? EARLY_LOCK_TIMEOUT_MS : PATIENCE_MS);
+	streamed.is_running = is_running;
+	set_lock_timeout(must_yield() ? EARLY_LOCK_TIMEOUT_MS : TIMEOUT_MS);
 }
 
 /* A worker that was started by the request has not seen the chunks yet. */
 static void
 begin_confirming(const LogItem *item, const ConfirmRequest *request)
 {
-	PieceReader pieces;
+	ChunkReader chunks;
 
-	ahead.is_confirming = true;
-	ahead.must_wait = false;
-	ahead_note_request(item->index);
-	piece_reader_begin(&pieces, &request->pieces);
-	for (uint32 number = 0; number < pieces.piece_count; number++)
-		note_piece(number, pieces.indexes[number]);
+	streamed.is_confirming = true;
+	streamed.must_wait = false;
+	streaming_note_request(item->index);
+	chunk_reader_begin(&chunks, &request->chunks);
+	for (uint32 number = 0; number < chunks.chunk_count; number++)
+		note_chunk(number, chunks.indexes[number]);
 
 	/* The lock watcher aborts blockers, and the primary decides how long to wait. */
 	set_lock_timeout(0);
-	open_requests_begin_confirming(ahead.task.group);
+	open_requests_begin_confirming(streamed.task.group);
 	tentative_begin();
 }
 
@@ -377,11 +377,11 @@ note_request(const LogItem *item)
 {
 	ConfirmRequest request;
 
-	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
+	streamed.next_chunk_due = deadline_in_ms(TIMEOUT_MS);
 	if (!confirm_request_read(item, &request) || !confirm_request_is_for_streaming(&request))
 		return;
-	ahead.owes_answer = true;
-	if (!ahead.is_confirming)
+	streamed.owes_answer = true;
+	if (!streamed.is_confirming)
 		begin_confirming(item, &request);
 }
 
@@ -389,62 +389,62 @@ note_request(const LogItem *item)
 static void
 confirm(void)
 {
-	if (!ahead.has_confirmed)
+	if (!streamed.has_confirmed)
 	{
-		ahead.stream.is_ended = true;
+		streamed.stream.is_ended = true;
 		apply_available_chunks(0);
 		tentative_check();
 		tentative_end();
-		ahead.has_confirmed = true;
-		ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
+		streamed.has_confirmed = true;
+		streamed.next_chunk_due = deadline_in_ms(TIMEOUT_MS);
 		pgstat_report_activity(STATE_IDLEINTRANSACTION, NULL);
 	}
-	ahead.owes_answer = false;
-	confirm_send_answer(&(ConfirmAnswer) {.group = ahead.task.group, .outcome = CONFIRM_APPLIED});
+	streamed.owes_answer = false;
+	confirm_send_answer(&(ConfirmAnswer) {.group = streamed.task.group, .outcome = CONFIRM_APPLIED});
 }
 
 /* Examines an entry that the apply worker has applied or skipped. */
 static void
 examine_entry(uint64 index)
 {
-	uint64		term_index = pg_atomic_read_u64(&OfficeShmem->opened_index);
+	uint64		term_index = pg_atomic_read_u64(&LeaderTermShmem->opened_index);
 	LogItem		item;
-	PieceHead	head;
+	ChunkHead	head;
 
 	/* The former primary may never cancel it, and the new one's clients need its locks. */
-	if (ahead.task.first_index < term_index && term_index <= index)
+	if (streamed.task.first_index < term_index && term_index <= index)
 		abandon("a new leader term has begun");
 	CHECK_FOR_INTERRUPTS();
 	chosen_log_read_item(index, &item);
-	ahead.is_overtaken |= ahead.is_running && item.verdict == LOG_VERDICT_APPLY;
-	if (item.origin != ahead.task.origin)
+	streamed.is_overtaken |= streamed.is_running && item.verdict == LOG_VERDICT_APPLY;
+	if (item.origin != streamed.task.origin)
 		return;
-	if (item.incarnation > ahead.task.incarnation)
+	if (item.incarnation > streamed.task.incarnation)
 		abandon("the origin node has restarted");
-	if (ahead.is_running && item.verdict != LOG_VERDICT_PIECE)
+	if (streamed.is_running && item.verdict != LOG_VERDICT_PIECE)
 		return;					/* the final entry follows at least one chunk that is not early */
 	if (item.verdict == LOG_VERDICT_REJECTED && is_own_last_entry(&item))
 		abandon("the transaction was rejected");
 	if (item.verdict == LOG_VERDICT_APPLY && is_own_last_entry(&item))
 		abandon("a resync or quorum.skip_entry() has passed over the transaction");
-	if (!piece_read_head(&item, ahead.task.group, &head))
+	if (!chunk_read_head(&item, streamed.task.group, &head))
 		return;
-	if (head.kind == PIECE_GIVEN_UP)
+	if (head.kind == CHUNK_CANCELED)
 		abandon("the origin node canceled the transaction");
 	note_running(head.is_early);
-	if (head.kind == PIECE_COMMITTING)
-		ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
-	if (head.kind == PIECE_DATA)
-		note_piece(head.number, index);
-	if (head.kind == PIECE_REQUEST)
+	if (head.kind == CHUNK_COMMITTING)
+		streamed.next_chunk_due = deadline_in_ms(TIMEOUT_MS);
+	if (head.kind == CHUNK_DATA)
+		note_chunk(head.number, index);
+	if (head.kind == CHUNK_REQUEST)
 		note_request(&item);
 }
 
 static void
 examine_new_entries(void)
 {
-	while (ahead.next_index <= turn_applied_index())
-		examine_entry(ahead.next_index++);
+	while (streamed.next_index <= turn_applied_index())
+		examine_entry(streamed.next_index++);
 }
 
 /* ---- the final entry ---- */
@@ -454,9 +454,9 @@ finish_tentative_changes(uint64 entry_index)
 {
 	ListCell   *cell;
 
-	foreach(cell, ahead.deferred)
-		apply_perform_changes(lfirst(cell), entry_index, ahead.task.origin);
-	foreach(cell, ahead.activated)
+	foreach(cell, streamed.deferred)
+		apply_all_changes(lfirst(cell), entry_index, streamed.task.origin);
+	foreach(cell, streamed.activated)
 		replicated_table_set_activated_index(*(uint64 *) lfirst(cell), entry_index);
 }
 
@@ -483,27 +483,27 @@ finish(uint64 entry_index)
 
 	chosen_log_read_item(entry_index, &item);
 	writeset_read_begin(&last, chosen_log_read_payload(&item), item.length);
-	apply_note_entry(entry_index, ahead.task.origin);
+	apply_note_entry(entry_index, streamed.task.origin);
 	check_database(&last.header, entry_index);
-	ahead.must_wait = ahead.owes_answer = false;
+	streamed.must_wait = streamed.owes_answer = false;
 	tentative_end();
 	apply_available_chunks(entry_index);
-	ahead.stream.is_ended = true;
+	streamed.stream.is_ended = true;
 	PushActiveSnapshot(GetTransactionSnapshot());
 	apply_buffered_changes(entry_index);
-	if (ahead.performed != last.header.piece_count)
+	if (streamed.applied_count != last.header.piece_count)
 		writeset_malformed("its chunks differ from those already applied");
 	finish_tentative_changes(entry_index);
-	apply_perform_changes(&last, entry_index, ahead.task.origin);
+	apply_all_changes(&last, entry_index, streamed.task.origin);
 	row_apply_flush();
 	mark_entry_end(entry_index);
 	position_update(entry_index);
 	row_apply_close_tables();
 	service_changes_notify();
 	PopActiveSnapshot();
-	ahead.committing_index = entry_index;
+	streamed.committing_index = entry_index;
 	CommitTransactionCommand();
-	if (ahead.is_confirming)
+	if (streamed.is_confirming)
 		shmem_wake_consensus(); /* it tells the primary, whose client is waiting */
 	service_changes_committed(entry_index);
 	index_builder_note_commit();
@@ -512,10 +512,10 @@ finish(uint64 entry_index)
 	pg_atomic_fetch_add_u64(&QuorumShmem->counters.apply_transactions, 1);
 	ereport(quorum_log_level,
 			(errmsg("streaming apply of a %s from node %u finished at log index %llu",
-					kind_of_transaction(), ahead.task.origin,
+					kind_of_transaction(), streamed.task.origin,
 					(unsigned long long) entry_index),
 			 errdetail("Chunks that were left at the final entry: %u of %u.",
-					   ahead.performed - ahead.performed_ahead, ahead.performed)));
+					   streamed.applied_count - streamed.applied_before_final, streamed.applied_count)));
 }
 
 static void
@@ -525,30 +525,30 @@ run(void)
 
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
-	while ((entry_index = ahead_entry_index()) == 0)
+	while ((entry_index = streaming_entry_index()) == 0)
 	{
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		examine_new_entries();
-		if (deadline_has_passed(ahead.next_piece_due))
+		if (deadline_has_passed(streamed.next_chunk_due))
 			abandon("no further chunks arrived");
-		yield_if_in_the_way();
+		yield_if_blocking();
 		yield_if_silent();
-		if (ahead.task.is_early && !ahead.is_confirming && has_next_chunk())
-			ahead_note_performed(ahead.indexes[ahead.performed] - 1);
+		if (streamed.task.is_early && !streamed.is_confirming && has_next_chunk())
+			streaming_report_applied(streamed.indexes[streamed.applied_count] - 1);
 		apply_available_chunks(0);
-		if (ahead.owes_answer && ahead.is_confirming)
+		if (streamed.owes_answer && streamed.is_confirming)
 			confirm();
 		if (must_yield())
-			ahead_note_performed(0);	/* or an idle transaction would look like a stalled replica */
-		else if (!ahead.must_wait && !ahead.is_confirming)
-			ahead_note_performed(ahead.next_index - 1);	/* everything received so far */
-		if (ahead.next_index > turn_applied_index() && ahead_entry_index() == 0)
+			streaming_report_applied(0);	/* or an idle transaction would look like a stalled replica */
+		else if (!streamed.must_wait && !streamed.is_confirming)
+			streaming_report_applied(streamed.next_index - 1);	/* everything received so far */
+		if (streamed.next_index > turn_applied_index() && streaming_entry_index() == 0)
 			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-							 must_yield() ? YIELD_CHECK_MS : PATIENCE_MS, quorum_wait(WAIT_APPLY_MAIN));
+							 must_yield() ? YIELD_CHECK_MS : TIMEOUT_MS, quorum_wait(WAIT_APPLY_MAIN));
 	}
-	while (ahead.next_index < entry_index)
-		examine_entry(ahead.next_index++);
+	while (streamed.next_index < entry_index)
+		examine_entry(streamed.next_index++);
 	finish(entry_index);
 }
 
@@ -558,19 +558,19 @@ run(void)
 static bool
 run_task(MemoryContext context)
 {
-	AheadTask	task = ahead.task;
+	StreamingTask task = streamed.task;
 
 	worker_assert_holds_nothing();
 	MemoryContextReset(context);
 	MemoryContextSwitchTo(context);
-	ahead = (Ahead) {.task = task, .next_index = task.first_index, .owes_answer = task.is_for_request};
-	ahead.context = AllocSetContextCreate(context, "quorum ahead", ALLOCSET_DEFAULT_SIZES);
-	ahead.capacity = INITIAL_PIECES;
-	ahead.indexes = palloc0(INITIAL_PIECES * sizeof(uint64));
-	ahead.next_piece_due = deadline_in_ms(PATIENCE_MS);
-	change_stream_begin(&ahead.stream);
+	streamed = (StreamedTransaction) {.task = task, .next_index = task.first_index, .owes_answer = task.is_for_request};
+	streamed.context = AllocSetContextCreate(context, "quorum ahead", ALLOCSET_DEFAULT_SIZES);
+	streamed.capacity = INITIAL_CHUNKS;
+	streamed.indexes = palloc0(INITIAL_CHUNKS * sizeof(uint64));
+	streamed.next_chunk_due = deadline_in_ms(TIMEOUT_MS);
+	change_stream_begin(&streamed.stream);
 	(void) worker_reload_config();
-	set_lock_timeout(PATIENCE_MS);
+	set_lock_timeout(TIMEOUT_MS);
 	pgstat_report_activity(STATE_RUNNING, psprintf("streaming apply of a %s", kind_of_transaction()));
 	lock_checks_start();
 	run();
@@ -578,7 +578,7 @@ run_task(MemoryContext context)
 	open_requests_end_confirming();
 	apply_note_entry(0, 0);
 	MemoryContextSwitchTo(TopMemoryContext);
-	return ahead.is_confirming;
+	return streamed.is_confirming;
 }
 
 /*
@@ -588,7 +588,7 @@ run_task(MemoryContext context)
 static void
 note_failure(const ErrorData *error)
 {
-	if (!ahead.owes_answer || error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
+	if (!streamed.owes_answer || error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
 		tentative_may_pass_on_retry(error) || own_indexes_blame(error, false))
 		return;
 	EmitErrorReport();
@@ -601,9 +601,9 @@ answer_at_exit(int code, Datum argument)
 {
 	lock_checks_stop();
 	open_requests_end_confirming();
-	if (!ahead.owes_answer)
+	if (!streamed.owes_answer)
 		return;
-	answer.group = ahead.task.group;
+	answer.group = streamed.task.group;
 	confirm_send_answer(&answer);
 }
 
@@ -614,17 +614,17 @@ quorum_ahead_worker_main(Datum argument)
 
 	pqsignal(SIGINT, StatementCancelHandler);	/* from the lock watcher and the apply worker */
 	worker_accept_signals();
-	am_ahead_worker = true;
+	am_streaming_worker = true;
 	before_shmem_exit(answer_at_exit, (Datum) 0);
-	if (!ahead_begin(argument, &ahead.task))
+	if (!streaming_begin(argument, &streamed.task))
 		return;
-	ahead.owes_answer = ahead.task.is_for_request;
+	streamed.owes_answer = streamed.task.is_for_request;
 	apply_process_start();
 	RegisterXactCallback(transaction_callback, NULL);
 	PG_TRY();
 	{
 		database_extension_install();
-		while (run_task(context) && !index_builder_lacks_worker() && ahead_linger(&ahead.task))
+		while (run_task(context) && !index_builder_lacks_worker() && streaming_linger(&streamed.task))
 			;
 	}
 	PG_CATCH();

@@ -14,8 +14,8 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
-#include "ipc/office.h"
-#include "transaction/capture/written_tables.h"
+#include "ipc/proposals/leader_term.h"
+#include "transaction/capture/rows/written_tables.h"
 
 static bool has_warned = false;
 
@@ -49,7 +49,7 @@ takes_advisory_lock(Oid function)
 static bool
 is_for_one_node(void)
 {
-	return OfficeShmem != NULL && pg_atomic_read_u32(&OfficeShmem->writes) == WRITES_ANY &&
+	return LeaderTermShmem != NULL && pg_atomic_read_u32(&LeaderTermShmem->writes) == WRITES_ANY &&
 		*(volatile int *) &QuorumShmem->status.member_count > 1 &&
 		!am_apply_worker && in_quorum_database() && replicated_tables_exist();
 }

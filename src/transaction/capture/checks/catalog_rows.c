@@ -14,8 +14,8 @@
 #include "catalog/pg_largeobject.h"
 #include "utils/memutils.h"
 
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/rows/written_tables.h"
 
 typedef struct Account
 {

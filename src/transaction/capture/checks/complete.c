@@ -36,8 +36,8 @@
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/relation_name.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/rows/written_tables.h"
 
 static pg_atomic_uint64 *warning_count = NULL;
 

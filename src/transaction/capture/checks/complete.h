@@ -10,7 +10,7 @@
 #include "postgres.h"
 
 #include "base/util/shared_area.h"
-#include "transaction/capture/catalog_rows.h"
+#include "transaction/capture/checks/catalog_rows.h"
 
 /* Before COMMIT and PREPARE, after everything that captures or explains rows at that time. */
 extern void complete_check(void);

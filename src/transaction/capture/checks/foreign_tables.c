@@ -24,7 +24,7 @@
 
 #include "base/util/hook_call.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/foreign_tables.h"
+#include "transaction/capture/checks/foreign_tables.h"
 
 #define NOT_WRITTEN 0
 

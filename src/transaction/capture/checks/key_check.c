@@ -24,7 +24,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/compat.h"
-#include "transaction/capture/key_check.h"
+#include "transaction/capture/checks/key_check.h"
 
 /* Every changed row comes here, so this takes no lock.  That on the table keeps the index. */
 static bool

@@ -24,8 +24,8 @@
 #include "base/catalog/state_damage.h"
 #include "base/node/workers.h"
 #include "base/util/run_sql.h"
-#include "transaction/capture/state_guard.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/state_guard.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/may_write.h"
 
 static int	function_depth = 0;

@@ -31,8 +31,8 @@
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
 #include "log/entries/writeset.h"
-#include "transaction/capture/analyzed_tables.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/effects/analyzed_tables.h"
 #include "transaction/sessions/writer.h"
 
 #define REPEAT_ANALYZE 1
@@ -88,7 +88,7 @@ bool
 maintenance_can_be_logged(void)
 {
 	return !capture_is_empty() ||
-		(!XactReadOnly && gate_is_open() && (writer_is_one() || writer_is_each_node()));
+		(!XactReadOnly && gate_is_open() && (writer_is_single_primary() || writer_is_multi_primary()));
 }
 
 static void

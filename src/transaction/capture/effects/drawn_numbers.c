@@ -197,7 +197,7 @@ look_at_error(void *argument)
 	bool		is_drawn;
 
 	/* A single primary has applied all rows of other nodes, so its duplicates are the client's own. */
-	if (geterrcode() != ERRCODE_UNIQUE_VIOLATION || writer_is_one())
+	if (geterrcode() != ERRCODE_UNIQUE_VIOLATION || writer_is_single_primary())
 		return;
 	own = AllocSetContextCreate(TopTransactionContext, "pg_quorum drawn numbers", ALLOCSET_SMALL_SIZES);
 	context = MemoryContextSwitchTo(own);

@@ -13,8 +13,8 @@
 #include "utils/lsyscache.h"
 
 #include "base/util/hook_call.h"
-#include "transaction/capture/catalog_rows.h"
-#include "transaction/capture/local_effects.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/effects/local_effects.h"
 
 static bool sends_messages = false;
 static bool renames_role = false;

@@ -40,9 +40,9 @@
 #include "base/util/sql_functions.h"
 #include "log/entries/notification.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/foreign_tables.h"
-#include "transaction/capture/notifications.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/effects/notifications.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_notify);
@@ -166,7 +166,7 @@ are_for_others(void)
 {
 	if (!capture_is_empty())
 		return true;
-	if (writer_is_one() || *(volatile int *) &QuorumShmem->status.member_count < 2)
+	if (writer_is_single_primary() || *(volatile int *) &QuorumShmem->status.member_count < 2)
 		return false;
 	if (gate_is_open())
 		return true;

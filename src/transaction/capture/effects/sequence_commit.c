@@ -16,8 +16,8 @@
  *
  * P is at or past every value that the transaction received, cached ones included.  Another node
  * writes only after it has applied all entries of earlier terms, and certification rejects an entry
- * that arrives after its term (ipc/office.h).  So by 1, the next leader starts past P.  This node
- * does not apply its own entries, unless it loses their local commit in a crash.  If the commit
+ * that arrives after its term (ipc/proposals/leader_term.h).  So by 1, the next leader starts past P.  This
+ * node does not apply its own entries, unless it loses their local commit in a crash.  If the commit
  * record survives, so does the sequence's earlier WAL record; otherwise the entry is applied again.
  * So by 2, this node starts past P as well.
  *
@@ -30,12 +30,12 @@
  * voids all reserves before it in the log.  It must not void one that a later value relies on.  So
  * the transaction takes the sequence's log lock exclusively, drops the shared reserve, and only then
  * reads P.  A reserve is written under the same lock in share mode.  Both keep the lock until they
- * have committed.  A value is therefore either drawn before P is read, or its transaction finds no
+ * have committed.  A value is therefore either taken before P is read, or its transaction finds no
  * reserve and writes one after the move.  Transactions that find a reserve take no lock.
  *
  * Multi-primary mode
  * ------------------
- * Nodes draw different values only if the sequence is interleaved (log/sequences/number_shares.h).  There the
+ * Nodes get different values only if the sequence is interleaved (log/sequences/interleaving.h).  There the
  * reserve protects values from whoever takes this node's share over.  Of any other replicated
  * sequence, it moves the other nodes on as soon as they have applied it.
  *
@@ -58,16 +58,16 @@
 #include "base/node/log_format.h"
 #include "base/util/own_locks.h"
 #include "base/util/wait.h"
-#include "ipc/office.h"
-#include "ipc/proposal_queue.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "log/sequences/interleaving.h"
 #include "log/sequences/named_sequences.h"
-#include "log/sequences/number_shares.h"
 #include "log/sequences/sequence_reserves.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/local_effects.h"
-#include "transaction/capture/lock_guard.h"
-#include "transaction/capture/sequence_commit.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/effects/local_effects.h"
+#include "transaction/capture/effects/sequence_commit.h"
+#include "transaction/capture/keys/lock_guard.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -78,14 +78,14 @@
  */
 #define ALL_SEQUENCES InvalidOid
 
-/* Others keep drawing while a reserve is being committed, so it grows with their number. */
+/* Others keep calling nextval() while a reserve is being committed, so it grows with their number. */
 #define STEPS_PER_COMMITTER 8
 
 /*
  * Half of what an interleaved sequence may lag behind the others.  With more, two nodes would push
  * each other past their reserves with every value.
  */
-#define MULTI_PRIMARY_STEPS (NUMBER_SHARE_STEPS_BEHIND / 2)
+#define MULTI_PRIMARY_STEPS (INTERLEAVING_MAX_LAG / 2)
 
 typedef struct UsedSequence
 {
@@ -122,7 +122,7 @@ may_have_used_sequences(int calls)
 	if ((calls & SEQUENCE_CALL_INSPECT) != 0)
 		return false;
 
-	/* Identity columns and functions in C draw without calling nextval(). */
+	/* Identity columns and functions in C take values without calling nextval(). */
 	return TransactionIdIsValid(GetTopTransactionIdIfAny()) ||
 		((calls & SEQUENCE_CALL_UNKNOWN) != 0 && !XactReadOnly);
 }
@@ -269,7 +269,7 @@ reserve_end(const UsedSequence *used)
 	int64		steps = sequence_reserve_steps(&used->definition, value, proposal_held_count() * STEPS_PER_COMMITTER);
 	int64		end;
 
-	if (!writer_is_one())
+	if (!writer_is_single_primary())
 		steps = MULTI_PRIMARY_STEPS;
 
 	/* Near its end nothing is reserved ahead, so that a failover does not exhaust the sequence. */
@@ -283,7 +283,7 @@ reserve_end(const UsedSequence *used)
 static bool
 put_move(UsedSequence *used, bool is_exact)
 {
-	SequenceMove move = {.is_exact = is_exact, .is_multi_primary = !writer_is_one()};
+	SequenceMove move = {.is_exact = is_exact, .is_multi_primary = !writer_is_single_primary()};
 	StringInfoData operation;
 	MemoryContext old_context;
 
@@ -348,7 +348,7 @@ replicate_as_peer(UsedSequence *used, int calls)
 
 /* Did the transaction call nextval(), and nothing else that explains a lock on a sequence? */
 static bool
-has_only_drawn(int calls)
+has_only_called_nextval(int calls)
 {
 	return (calls & ~SEQUENCE_CALL_UNKNOWN) == SEQUENCE_CALL_NEXTVAL;
 }
@@ -357,18 +357,18 @@ has_only_drawn(int calls)
 static bool
 replicate(UsedSequence *used, int calls)
 {
-	if (writer_is_one())
+	if (writer_is_single_primary())
 		return replicate_as_leader(used) || used->is_carried;
 	if (used->scope != SEQUENCE_REPLICATED)
 		return false;
-	if (writer_is_each_node())
+	if (writer_is_multi_primary())
 	{
-		number_shares_check_joined(used->relid);
+		interleaving_check_joined(used->relid);
 		if (log_format_in_force() >= LOG_FORMAT_SEQUENCE_MOVES)
 			replicate_as_peer(used, calls);
 	}
-	else if (has_only_drawn(calls) ||
-			 (office_is_elsewhere() && (calls & (SEQUENCE_CALL_NEXTVAL | SEQUENCE_CALL_SETVAL)) != 0))
+	else if (has_only_called_nextval(calls) ||
+			 (leader_term_is_elsewhere() && (calls & (SEQUENCE_CALL_NEXTVAL | SEQUENCE_CALL_SETVAL)) != 0))
 	{
 		/* The leader gives out the same values.  One of these two raises 25006. */
 		writer_check();
@@ -384,12 +384,12 @@ replicate(UsedSequence *used, int calls)
  * up to the new position, or they would get a conflict for each row that was restored from a dump.
  */
 static void
-settle_shares(const List *locked)
+settle_interleaving(const List *locked)
 {
 	ListCell   *cell;
 
-	number_shares_settle();
-	if (log_format_in_force() < LOG_FORMAT_NUMBER_SHARES || writer_is_one() ||
+	interleaving_settle();
+	if (log_format_in_force() < LOG_FORMAT_INTERLEAVING || writer_is_single_primary() ||
 		(capture_is_empty() && !gate_is_open()))
 		return;
 	foreach(cell, locked)
@@ -413,7 +413,7 @@ replicate_all(const List *sequences, int calls, bool has_entry)
 
 		/* A transaction that keeps to this node's own tables commits as on a plain server. */
 		is_shared = used->scope == SEQUENCE_REPLICATED ||
-			(used->scope == SEQUENCE_UNDECLARED && writer_is_one()) ||
+			(used->scope == SEQUENCE_UNDECLARED && writer_is_single_primary()) ||
 			(used->scope == SEQUENCE_OF_LOCAL_TABLE && has_entry);
 		must_flush |= is_shared;
 		if (!is_shared || !replicate(used, calls))
@@ -456,9 +456,9 @@ sequence_commit_prepare(void)
 	if (locked != NIL)
 		CommandCounterIncrement();	/* the last statement may have changed a definition */
 	if ((calls & (SEQUENCE_CALL_SETVAL | SEQUENCE_CALL_ALTER)) != 0)
-		settle_shares(locked);
+		settle_interleaving(locked);
 	sequences = locked != NIL ? own_sequences(locked, calls, has_entry) : NIL;
-	if (has_entry && writer_is_one())
+	if (has_entry && writer_is_single_primary())
 		sequences = add_marked(sequences);
 	if (sequences != NIL)
 		sequence_commit_lock_names();	/* now, or its own moves would need a lock upgrade later */
@@ -497,7 +497,7 @@ sequence_commit_check_two_phase(void)
 							get_rel_name(lfirst_oid(cell))),
 					 errdetail("The other nodes learn the position of a sequence at COMMIT."),
 					 errhint("Call nextval() in a transaction of its own.")));
-		if (writer_is_one())
+		if (writer_is_single_primary())
 			mark_relation(lfirst_oid(cell));
 	}
 }
@@ -531,6 +531,6 @@ sequence_commit_abort(void)
 	forget_transaction();
 
 	/* The catalogs cannot be read now, so tables are marked too, and sorted out later. */
-	if (writer_is_one() && may_have_used_sequences(local_effects_sequence_calls()))
+	if (writer_is_single_primary() && may_have_used_sequences(local_effects_sequence_calls()))
 		own_locks_visit(RowExclusiveLock, mark_relation);
 }

@@ -29,9 +29,9 @@
 #include "base/util/file_bytes.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wal_flush.h"
-#include "transaction/capture/written_tables.h"
-#include "transaction/capture/xid_floor.h"
-#include "transaction/capture/xid_skip.h"
+#include "transaction/capture/effects/xid_floor.h"
+#include "transaction/capture/effects/xid_skip.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/writer.h"
 
 /* A step takes a few milliseconds.  The pause leaves the disk to the journal. */
@@ -110,7 +110,7 @@ put_next_xid(StringInfo buffer)
 uint32
 xid_floor_put(StringInfo payload)
 {
-	if (!writer_is_one() || !database_capture_is_complete())
+	if (!writer_is_single_primary() || !database_capture_is_complete())
 		return 0;
 	if (pg_atomic_read_u32(&shared->has_sent) == 0)
 		pg_atomic_write_u32(&shared->has_sent, 1);
@@ -121,7 +121,7 @@ xid_floor_put(StringInfo payload)
 void
 xid_floor_put_in_copy(StringInfo frame)
 {
-	if (!writer_is_each_node() && database_capture_is_complete())
+	if (!writer_is_multi_primary() && database_capture_is_complete())
 		put_next_xid(frame);
 }
 
@@ -326,10 +326,10 @@ xid_floor_note_function(Oid function)
 		function != F_TXID_CURRENT_IF_ASSIGNED && function != F_TXID_CURRENT_SNAPSHOT)
 		return;
 	floor = pg_atomic_read_u64(&shared->floor);
-	if (floor == 0 || !quorum_sync_transaction_ids || !writer_is_one() || lowest_reported_xid() >= floor)
+	if (floor == 0 || !quorum_sync_transaction_ids || !writer_is_single_primary() || lowest_reported_xid() >= floor)
 		return;
 
-	/* writer_is_one() is false on a follower and in our own workers, but not in another database. */
+	/* writer_is_single_primary() is false on a follower and in our own workers, but not in another database. */
 	if (!in_quorum_database())
 		return;
 	ereport(ERROR,

@@ -29,8 +29,8 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
-#include "ipc/office.h"
-#include "transaction/capture/xid_skip.h"
+#include "ipc/proposals/leader_term.h"
+#include "transaction/capture/effects/xid_skip.h"
 
 /*
  * A standby has room for PGPROC_MAX_CACHED_SUBXIDS + 1 IDs per process of its primary.  A batch uses
@@ -83,7 +83,7 @@ must_wait_for_slot(void)
 {
 	bool		is_building = false;
 
-	if (pg_atomic_read_u64(&OfficeShmem->held_index) != OFFICE_NONE)
+	if (pg_atomic_read_u64(&LeaderTermShmem->held_index) != NO_LEADER_TERM)
 		return false;
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
 	for (int i = 0; i < max_replication_slots && !is_building; i++)

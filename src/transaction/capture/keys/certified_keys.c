@@ -35,14 +35,14 @@
 #include "base/util/compat.h"
 #include "base/util/id_set.h"
 #include "base/util/own_locks.h"
-#include "ipc/position.h"
-#include "ipc/proposal_queue.h"
-#include "ipc/turn.h"
-#include "log/entries/piece.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
+#include "log/entries/chunk.h"
 #include "log/entries/writeset.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/row_keys.h"
-#include "transaction/capture/serializable.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/row_keys.h"
+#include "transaction/capture/keys/serializable.h"
 #include "transaction/sessions/shown_keys.h"
 #include "transaction/sessions/writer.h"
 
@@ -87,13 +87,13 @@ static bool changes_role = false;
 static uint32
 most_locks(void)
 {
-	return log_format_in_force() >= LOG_FORMAT_PIECES ? MOST_LOCKS : RELEASED_MOST_KEYS;
+	return log_format_in_force() >= LOG_FORMAT_CHUNKS ? MOST_LOCKS : RELEASED_MOST_KEYS;
 }
 
 static uint32
 most_reads(void)
 {
-	return log_format_in_force() >= LOG_FORMAT_PIECES ? MOST_READS : RELEASED_MOST_KEYS;
+	return log_format_in_force() >= LOG_FORMAT_CHUNKS ? MOST_READS : RELEASED_MOST_KEYS;
 }
 
 static CertifiedKey *
@@ -372,7 +372,7 @@ certified_keys_note_schema_change(void)
 }
 
 /*
- * A commit sends its invalidations before its entry counts as applied (ipc/position.c).  So from
+ * A commit sends its invalidations before its entry counts as applied (ipc/positions/position.c).  So from
  * here on, this backend's caches have every rename up to the base.  turn_seen_index() would not do:
  * it includes commits that are still in progress, and no lock waits for those here.
  */
@@ -667,7 +667,7 @@ gather_names(void)
 	 * change from another node belongs to another leader term, which fails this transaction anyway.
 	 * Only that mode has several databases.
 	 */
-	if (name_level != 0 && writer_is_one() && log_format_in_force() >= LOG_FORMAT_NAME_READS)
+	if (name_level != 0 && writer_is_single_primary() && log_format_in_force() >= LOG_FORMAT_NAME_READS)
 	{
 		add_names_key(DATABASE_NAMES_KEY, CERTIFIER_NAME_READ);
 		if (names_role)

@@ -8,8 +8,8 @@
 #include "nodes/pg_list.h"
 #include "utils/memutils.h"
 
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/lock_guard.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/lock_guard.h"
 
 typedef struct LockGuard
 {

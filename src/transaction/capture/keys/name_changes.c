@@ -34,7 +34,7 @@
 #include "base/util/hook_call.h"
 #include "log/rows/object_names.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
+#include "transaction/capture/keys/certified_keys.h"
 
 #define TRANSIENT_PREFIX "pg_temp_"
 

@@ -47,11 +47,11 @@
 #include "base/util/as_other_node.h"
 #include "base/util/compat.h"
 #include "base/util/relation_cache.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/row_keys.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/row_keys.h"
 #include "transaction/sessions/writer.h"
 
 #define TABLE_SEED UINT64CONST(0x7AB1E5EED0000001)
@@ -260,8 +260,8 @@ check_unique_indexes(Relation relation, List *indexes)
 	foreach(cell, indexes)
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
-		bool		is_given_up = unique_index_is_given_up(index->rd_index);
-		bool		is_being_built = is_given_up && index_state(lfirst_oid(cell)) != INDEX_GIVEN_UP;
+		bool		is_given_up = unique_index_is_invalidated(index->rd_index);
+		bool		is_being_built = is_given_up && index_state(lfirst_oid(cell)) != INDEX_INVALIDATED;
 		bool		is_replaced = is_being_built && index_is_replaced(relation, index);
 
 		index_close(index, NoLock);
@@ -442,7 +442,7 @@ add_table_lock(Relation relation, uint64 table_id, CertifierMode mode)
 static void
 add_lock(const UniqueKey *key, Relation relation, uint64 table_id, TupleTableSlot *row, uint64 hash, CertifierMode mode)
 {
-	if (key->is_exclusion || ((!key->can_be_hashed || key->shares_seed) && writer_is_one()))
+	if (key->is_exclusion || ((!key->can_be_hashed || key->shares_seed) && writer_is_single_primary()))
 		add_table_lock(relation, table_id, mode);
 	else
 		certified_keys_add_versioned_lock(hash, mode, table_id, RelationGetRelid(relation), key->index, &row->tts_tid,

@@ -35,11 +35,11 @@
 #include "base/node/workers.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/row_keys.h"
-#include "transaction/capture/serializable.h"
-#include "transaction/capture/unwritten_rows.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/row_keys.h"
+#include "transaction/capture/keys/serializable.h"
+#include "transaction/capture/keys/unwritten_rows.h"
+#include "transaction/capture/rows/written_tables.h"
 
 
 /* The functions of the node types that are wrapped here; the same for all nodes of a type. */

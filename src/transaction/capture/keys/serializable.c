@@ -12,7 +12,7 @@
  * form a cycle with runs in this server.  It holds for these reasons:
  *
  * - Other terms.  Its snapshot includes the first entry of the current term, and it is rejected if
- *   another term begins before it (ipc/office.h).  So no read-write dependency of such a
+ *   another term begins before it (ipc/proposals/leader_term.h).  So no read-write dependency of such a
  *   transaction crosses a failover or switchover.
  *
  * - Abandoned commits.  SSI takes them for rolled back, though the apply worker may commit them.
@@ -50,12 +50,12 @@
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
-#include "ipc/office.h"
-#include "ipc/position.h"
-#include "ipc/turn.h"
+#include "ipc/positions/position.h"
+#include "ipc/proposals/leader_term.h"
+#include "ipc/proposals/turn.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/serializable.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/serializable.h"
 #include "transaction/sessions/writer.h"
 
 #define REPEAT_REQUEST_MS 1000
@@ -86,7 +86,7 @@ snapshot_is_noted(void)
 static bool
 request_is_older_than(uint64 age_ms)
 {
-	return office_now_ms() >= pg_atomic_read_u64(&OfficeShmem->order_requested_ms) + age_ms;
+	return leader_term_now_ms() >= pg_atomic_read_u64(&LeaderTermShmem->order_requested_ms) + age_ms;
 }
 
 static bool
@@ -106,14 +106,14 @@ serializable_snapshot_is_pending(void)
 bool
 serializable_needs_request(void)
 {
-	return office_is_elsewhere() && pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
-		(pg_atomic_read_u64(&OfficeShmem->ordered_since) == 0 || request_is_older_than(REPEAT_REQUEST_MS));
+	return leader_term_is_elsewhere() && pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
+		(pg_atomic_read_u64(&LeaderTermShmem->ordered_since) == 0 || request_is_older_than(REPEAT_REQUEST_MS));
 }
 
 void
 serializable_note_snapshot(void)
 {
-	uint64		office;
+	uint64		term;
 	uint64		ordered_since;
 
 	if (snapshot_is_noted() || IsParallelWorker())
@@ -122,18 +122,18 @@ serializable_note_snapshot(void)
 	facts.format_allows_ssi = log_format_in_force() >= LOG_FORMAT_SSI;
 
 	/* The count first: an abandoned commit ends the term before it is counted. */
-	facts.abandoned_count = pg_atomic_read_u64(&OfficeShmem->abandoned_ssi_count);
+	facts.abandoned_count = pg_atomic_read_u64(&LeaderTermShmem->abandoned_ssi_count);
 	pg_read_barrier();
-	office = pg_atomic_read_u64(&OfficeShmem->held_index);
-	facts.is_on_leader = office != OFFICE_NONE && office == pg_atomic_read_u64(&OfficeShmem->opened_index);
+	term = pg_atomic_read_u64(&LeaderTermShmem->held_index);
+	facts.is_on_leader = term != NO_LEADER_TERM && term == pg_atomic_read_u64(&LeaderTermShmem->opened_index);
 
 	/* Still set after the snapshot was taken, so the snapshot ends before SSI resumes. */
-	ordered_since = pg_atomic_read_u64(&OfficeShmem->ordered_since);
+	ordered_since = pg_atomic_read_u64(&LeaderTermShmem->ordered_since);
 
-	if (pg_atomic_read_u32(&OfficeShmem->writes) != WRITES_LEADER || quorum_read_consistency != READ_LINEARIZABLE)
+	if (pg_atomic_read_u32(&LeaderTermShmem->writes) != WRITES_LEADER || quorum_read_consistency != READ_LINEARIZABLE)
 		facts.safe_from = ALWAYS_SAFE;
 	else if (facts.is_on_leader)
-		facts.safe_from = office;
+		facts.safe_from = term;
 	else
 		facts.safe_from = ordered_since != 0 ? ordered_since : NEVER_SAFE;
 }
@@ -143,7 +143,7 @@ serializable_check_reads(void)
 {
 	if (!certified_keys_have_reads() || !snapshot_is_noted())
 		return;
-	if (facts.is_on_leader && facts.abandoned_count != pg_atomic_read_u64(&OfficeShmem->abandoned_ssi_count))
+	if (facts.is_on_leader && facts.abandoned_count != pg_atomic_read_u64(&LeaderTermShmem->abandoned_ssi_count))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to a concurrent transaction with an unknown outcome"),
@@ -162,8 +162,8 @@ serializable_check_reads(void)
 bool
 serializable_uses_ssi_alone(void)
 {
-	return writer_is_one() && log_format_in_force() >= LOG_FORMAT_SSI &&
-		pg_atomic_read_u64(&OfficeShmem->ssi_since) != 0;
+	return writer_is_single_primary() && log_format_in_force() >= LOG_FORMAT_SSI &&
+		pg_atomic_read_u64(&LeaderTermShmem->ssi_since) != 0;
 }
 
 /*
@@ -175,9 +175,9 @@ serializable_choose_keys(uint64 base)
 {
 	uint64		ssi_since;
 
-	if (!certified_keys_have_reads() || !snapshot_is_noted() || !facts.format_allows_ssi || !writer_is_one())
+	if (!certified_keys_have_reads() || !snapshot_is_noted() || !facts.format_allows_ssi || !writer_is_single_primary())
 		return;
-	ssi_since = pg_atomic_read_u64(&OfficeShmem->ssi_since);
+	ssi_since = pg_atomic_read_u64(&LeaderTermShmem->ssi_since);
 	if (ssi_since != 0 && snapshot_includes(ssi_since))
 	{
 		relies_on_ssi = LOCAL_XID(MyProc);
@@ -194,5 +194,5 @@ void
 serializable_note_abandoned(void)
 {
 	if (relies_on_ssi == LOCAL_XID(MyProc))
-		pg_atomic_fetch_add_u64(&OfficeShmem->abandoned_ssi_count, 1);
+		pg_atomic_fetch_add_u64(&LeaderTermShmem->abandoned_ssi_count, 1);
 }

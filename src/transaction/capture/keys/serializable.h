@@ -21,10 +21,10 @@ extern void serializable_check_reads(void);
 /* Is this node the only writer, and would a SERIALIZABLE transaction that began now list no reads? */
 extern bool serializable_uses_ssi_alone(void);
 
-/* For a write set that lists the office key with `base`, before its keys are encoded. */
+/* For a write set that lists LEADER_TERM_KEY with `base`, before its keys are encoded. */
 extern void serializable_choose_keys(uint64 base);
 
-/* The transaction is abandoned after it was proposed.  Call after writer_give_up(). */
+/* The transaction is abandoned after it was proposed.  Call after writer_abandon_commit(). */
 extern void serializable_note_abandoned(void);
 
 #endif							/* QUORUM_SERIALIZABLE_H */

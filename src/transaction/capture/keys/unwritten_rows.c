@@ -27,8 +27,8 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
-#include "transaction/capture/row_keys.h"
-#include "transaction/capture/unwritten_rows.h"
+#include "transaction/capture/keys/row_keys.h"
+#include "transaction/capture/keys/unwritten_rows.h"
 
 static const ReplicatedTable *
 active_table(Relation relation)

@@ -6,7 +6,7 @@
  */
 #include "postgres.h"
 
-#include "transaction/capture/change_order.h"
+#include "transaction/capture/rows/change_order.h"
 
 /* Returns the place, 0-based, that has `places_before` free ones before it, and takes it. */
 static uint32

@@ -21,8 +21,8 @@
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 
-#include "log/entries/piece.h"
-#include "transaction/capture/change_store.h"
+#include "log/entries/chunk.h"
+#include "transaction/capture/rows/change_store.h"
 
 #define INITIAL_RUNS 64
 

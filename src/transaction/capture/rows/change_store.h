@@ -4,7 +4,7 @@
  *	  a temporary file.  Runs in client backends.
  *
  * The changes form one byte stream.  Each is preceded by its length (u32, big-endian), which is
- * also the format of chunks (log/entries/piece.h).  The stream is divided into runs: sequences of
+ * also the format of chunks (log/entries/chunk.h).  The stream is divided into runs: sequences of
  * changes that stay together when changes are reordered (change_order.h).  A statement that causes
  * no nested changes extends the previous run, so the list of runs stays short however many rows
  * there are.

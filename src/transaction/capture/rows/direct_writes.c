@@ -30,7 +30,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/relation_cache.h"
-#include "transaction/capture/direct_writes.h"
+#include "transaction/capture/rows/direct_writes.h"
 
 #define MAX_TABLE_BYTES (64 * 1024 * 1024)
 

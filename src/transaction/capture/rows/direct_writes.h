@@ -12,7 +12,7 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 /* The table's changes up to the current command are accounted for.  InvalidOid: those of all tables. */
 extern void direct_writes_exclude(Oid relid);

@@ -53,13 +53,13 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
-#include "ipc/turn.h"
+#include "ipc/proposals/turn.h"
 #include "log/rows/large_object_changes.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/certified_keys.h"
-#include "transaction/capture/complete.h"
-#include "transaction/capture/large_objects.h"
-#include "transaction/capture/row_keys.h"
+#include "transaction/capture/checks/complete.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/keys/row_keys.h"
+#include "transaction/capture/rows/large_objects.h"
 #include "transaction/sessions/writer.h"
 
 /* Certification treats the objects as the rows of a table with this number. */
@@ -326,7 +326,7 @@ static void
 certify_object(Oid object)
 {
 	add_key(hash_bytes_uint32_extended(object, LARGE_OBJECTS_TABLE_ID),
-			writer_is_one() ? CERTIFIER_SHARE : CERTIFIER_UPDATE, LargeObjectLOidPNIndexId);
+			writer_is_single_primary() ? CERTIFIER_SHARE : CERTIFIER_UPDATE, LargeObjectLOidPNIndexId);
 }
 
 /* ---- events ---- */
@@ -412,7 +412,7 @@ large_objects_utility(UtilityCall *call)
 	large_object_encoder_end(&encoder);
 	if (objects != NIL)
 		certify_all(CERTIFIER_TABLE_ROW_EXCLUSIVE);
-	else if (writer_is_each_node())
+	else if (writer_is_multi_primary())
 		certify_all(CERTIFIER_TABLE_EXCLUSIVE);
 	foreach(cell, objects)
 		certify_object(lfirst_oid(cell));
@@ -556,7 +556,7 @@ send_pages(LargeObjectEncoder *encoder, Versions *missing)
 		bool		exists = LargeObjectExists(entry->object);
 		bool		is_written = find_versions(entry, missing, exists && !entry->is_replaced ? encoder : NULL);
 
-		if (is_written && !exists && !entry->is_replaced && writer_is_each_node())
+		if (is_written && !exists && !entry->is_replaced && writer_is_multi_primary())
 			report_unlinked(entry->object);
 		if (exists && entry->is_replaced)
 			large_object_encode_contents(encoder, entry->object);

@@ -1,6 +1,6 @@
 /*
- * taken_back.c
- *	  Counts the insertions that ON CONFLICT may have taken back; see the header.  Locks: none.
+ * speculative_inserts.c
+ *	  Counts the speculative insertions that ON CONFLICT may have aborted; see the header.  Locks: none.
  */
 #include "postgres.h"
 
@@ -9,8 +9,8 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
-#include "transaction/capture/taken_back.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/speculative_inserts.h"
+#include "transaction/capture/rows/written_tables.h"
 
 typedef struct DeletedRows
 {
@@ -94,7 +94,7 @@ has_captured(const List *targets, Oid relid)
 }
 
 int64
-run_and_count_taken_back(const QueryCall *call)
+run_and_count_aborted_inserts(const QueryCall *call)
 {
 	const EState *state = call->query->estate;
 	List	   *before;

@@ -23,7 +23,7 @@
 #include "base/util/compat.h"
 #include "log/markers/stream_operations.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/stream_truncates.h"
+#include "transaction/capture/rows/stream_truncates.h"
 
 typedef struct Truncation
 {

@@ -12,8 +12,8 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
-#include "transaction/capture/truncated_tables.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/truncated_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 
 typedef struct TruncatedTable
 {

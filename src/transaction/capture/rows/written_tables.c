@@ -26,11 +26,11 @@
 #include "base/node/config.h"
 #include "base/util/compat.h"
 #include "base/util/relcache_callbacks.h"
-#include "ipc/position.h"
-#include "ipc/position_ring.h"
+#include "ipc/positions/position.h"
+#include "ipc/positions/position_ring.h"
 #include "transaction/capture/capture.h"
-#include "transaction/capture/truncated_tables.h"
-#include "transaction/capture/written_tables.h"
+#include "transaction/capture/rows/truncated_tables.h"
+#include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/may_write.h"
 
 RowCounts
