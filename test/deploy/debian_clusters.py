@@ -127,7 +127,7 @@ def set_up():
     leader().sql("SET ROLE app; CREATE TABLE written (n int PRIMARY KEY)")
     leader().shell(block("docs/RUNBOOK.md", "runbook", "createuser"), input="secret\nsecret\n")
     leader().sql("CREATE TABLE page (id serial PRIMARY KEY); INSERT INTO page DEFAULT VALUES", "wiki")
-    first.shell(block("docs/RUNBOOK.md", "runbook", "quorumctl config"))
+    first.shell(block("docs/RUNBOOK.md", "runbook", "statement_timeout"))
 
 
 def test_crash(writer):

@@ -1,7 +1,8 @@
 # Tier: soak
 # A new user follows the tutorial, and then the runbook's tasks on the cluster that it has built: a second
-# application, a setting, a fourth node, another address, TLS, a login rule, a new password, a restart, a
-# dropped table, a resync, a dead node, the loss of two nodes, and the way back to a plain server.
+# application, a setting, a fourth node, another address, TLS, a login rule, a user name map, a node with a
+# certificate, a new password, a preloaded library, a restart, a dropped table, a resync, a dead node, the loss of
+# two nodes, and the way back to a plain server.
 use strict;
 use warnings;
 use FindBin;
@@ -26,8 +27,8 @@ sub start { my ($node) = @_; return Shell::as_account_of($node, sub { $node->sta
 # For the commands that start no server, and so do not take the option --log that Shell::run() adds.
 sub operate
 {
-	my ($node, $commands) = @_;
-	return Shell::run($node, $commands =~ s{--cluster 15/main}{'-D ' . $node->data_dir}ger);
+	my ($node, $commands, %options) = @_;
+	return Shell::run($node, $commands =~ s{--cluster 15/main}{'-D ' . $node->data_dir}ger, %options);
 }
 
 # Without a terminal, createuser reads the password from its input.
@@ -101,7 +102,7 @@ Shell::run($n1, $wiki . q{psql "$APP" -c 'CREATE TABLE page AS SELECT 1 AS id'})
 is($_->sql('SELECT id FROM page', dbname => 'wiki'), 1, $_->name . ' has the row of the second application')
   foreach $cluster->nodes;
 
-operate($n2, $runbook->block(qr/quorumctl config/));
+operate($n2, $runbook->block(qr/statement_timeout/));
 all_show('SHOW statement_timeout', '5min', 'the setting');
 
 # ---- a fourth node, which is removed again, and another address
@@ -155,6 +156,40 @@ assert_rule('hostssl app');
 like(Shell::run($n1, $application . q{psql "$APP" -At -c 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'}),
 	qr/^t$/m, 'so does the application');
 
+# ---- a user name map
+
+create_certificate('client', 'bi.example.com', '-CA', "$directory/ca.crt", '-CAkey', "$directory/ca.key");
+$cluster->wait_for_leader->sql('CREATE ROLE reports LOGIN');
+foreach my $node ($cluster->nodes)
+{
+	$node->sql("ALTER SYSTEM SET ssl_ca_file = '$directory/ca.crt'");
+	Shell::run($node, 'export PGDATABASE=app PGHOST=' . $node->host . "\n"
+		  . $runbook->block(qr/pg_ident/) =~ s/sudo -u postgres //gr =~ s{/etc/postgresql/15/main}{$node->data_dir}er);
+}
+$n2->sql($runbook->block(qr/map=clients/));
+assert_rule('hostssl reports');
+foreach my $node ($cluster->nodes)
+{
+	# The view reads the file, which the server may have yet to reload.
+	my $login = "host=$node->{peer_address} port=5432 dbname=app user=reports"
+	  . " sslcert=$directory/client.crt sslkey=$directory/client.key";
+	ok(QuorumCluster::wait_until('the login', sub { run_log([ $n1->in_namespace, 'psql', '-Xw', $login, '-c', 'SELECT' ]) }),
+		$node->name . ' admits the mapped client');
+}
+$n2->sql(q{SELECT quorum.set_login_rule('50 reports', NULL)});
+$_->sql('ALTER SYSTEM RESET ssl_ca_file') foreach $cluster->nodes;
+
+# ---- a new node with a certificate
+
+system_or_bail('rm', '-r', $n4->data_dir);
+Manual::install($n4);
+Shell::run($n1, "cd $directory\n" . $runbook->block(qr/openssl req/));
+Shell::run($n4, $runbook->block(qr/--set ssl_cert_file/) =~ s{/etc/pg_tls}{$directory}gr);
+all_show(q{SELECT count(*) FROM quorum.nodes WHERE is_voter AND trouble IS NULL AND conninfo ~ 'verify-full'},
+	4, 'four healthy voters with verified links');
+operate($n1, 'quorumctl remove --cluster 15/main n4');
+$n4->stop;
+
 # ---- the password
 
 Shell::run($n1, 'umask 077; echo changed >new.pw');
@@ -166,10 +201,13 @@ all_show(q{SELECT rolcanlogin FROM pg_roles WHERE rolname = 'quorum_link'}, 'f',
 Shell::run($n1, 'mv new.pw peer.pw');
 assert_healthy('after the rotation');
 
-# ---- a restart
+# ---- a preloaded library, and the restart that it needs
 
+operate($n2, $runbook->block(qr/shared_preload_libraries/), status => 4);
 Shell::run($_, $runbook->block(qr/quorumctl restart/)) foreach $cluster->followers, $cluster->wait_for_leader;
 assert_healthy('after the restart');
+$cluster->write_until_ok('CREATE EXTENSION IF NOT EXISTS pg_stat_statements');
+all_show('SELECT count(*) > 0 FROM pg_stat_statements', 't', 'the library works');
 
 # ---- a dropped table
 
@@ -215,7 +253,7 @@ like(Shell::run($n3, $application . $tutorial->block(qr/UPDATE/)), qr/70 \| 10\.
 # ---- a plain server again
 
 Shell::run($n3, $runbook->block(qr/quorumctl leave/));
-is($n3->sql('SHOW shared_preload_libraries'), '', 'the library is no longer loaded');
+is($n3->sql('SHOW shared_preload_libraries'), 'pg_stat_statements', 'only the other library is still loaded');
 like(Shell::run($n3, $application . $tutorial->block(qr/UPDATE/)), qr/60 \| 10\.0\.0\.3/, 'the application still logs in and writes');
 like(Shell::run($n3, $wiki . q{psql "$APP" -At -c 'UPDATE page SET id = id + 1 RETURNING id'}), qr/^2$/m, 'so does the second');
 

@@ -1,6 +1,6 @@
 # Tier: soak
-# The manual's recipes for read replicas and sharding work as written, and its warnings are true.  Only
-# the addresses and the database's name are replaced.
+# The manual's recipes for read replicas, a delayed standby and sharding work as written, and its warnings are
+# true.  Only the addresses and the database's name are replaced.
 use strict;
 use warnings;
 use FindBin;
@@ -12,7 +12,8 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my ($other_setups, $applications) = map { Manual->new($_, 'scaling') } 'docs/OTHER-SETUPS.md', 'docs/APPLICATIONS.md';
+my ($other_setups, $applications, $backup) =
+  map { Manual->new($_, 'scaling') } 'docs/OTHER-SETUPS.md', 'docs/APPLICATIONS.md', 'docs/BACKUP.md';
 my %nodes;
 
 sub new_cluster
@@ -66,7 +67,7 @@ $nodes{n4}->sql(block(qr/as_voter/), timeout => 120);
 is($nodes{n4}->sql('SELECT count(*) FROM product'), 1, 'a learner serves reads');
 is($nodes{n1}->status('voters'), 3, 'and does not vote');
 
-# ---- a physical standby, through two failovers
+# ---- a physical standby, through two failovers, and then delayed
 
 {
 	my $standby = QuorumNode->new('standby');
@@ -93,6 +94,21 @@ is($nodes{n1}->status('voters'), 3, 'and does not vote');
 	is($products->(), 2, 'while its node is down it serves an earlier state');
 	$nodes{n3}->start;
 	ok(QuorumCluster::wait_until('the standby', sub { $products->() == 3 }), 'and then catches up');
+
+	$standby->append_conf('postgresql.conf', $backup->block(qr/recovery_min_apply_delay/));
+	$standby->restart;
+	$router->write_until_ok('DELETE FROM product');
+	is($nodes{n3}->sql('SELECT count(*) FROM product'), 0, "a mistake reaches the standby's node");
+	my $lsn = $nodes{n3}->sql('SELECT pg_switch_wal()');
+	QuorumCluster::wait_until('the WAL of the mistake', sub { $standby->sql("SELECT pg_last_wal_receive_lsn() >= '$lsn'") eq 't' });
+	$standby->sql($backup->block(qr/pg_wal_replay_pause/));
+
+	# As if the hour had passed.  The pause takes effect only then.
+	$standby->append_conf('postgresql.conf', 'recovery_min_apply_delay = 0');
+	$standby->reload;
+	QuorumCluster::wait_until('the pause', sub { $standby->sql('SELECT pg_get_wal_replay_pause_state()') eq 'paused' });
+	like(shell('pg_dump --table=product -d "' . $standby->connstr('postgres') . '"'), qr/^1\n2\n3$/m,
+		'a delayed standby still has the rows');
 	$standby->stop;
 }
 
@@ -166,5 +182,5 @@ $client->value('BEGIN; SELECT FROM orders WHERE customer = 7');
 application()->value('UPDATE orders SET total = 21 WHERE customer = 7');
 is($client->query('UPDATE orders SET total = 22 WHERE customer = 7'), '40001 E', 'concurrent updates fail as in REPEATABLE READ');
 
-$_->assert_all_used foreach $other_setups, $applications;
+$_->assert_all_used foreach $other_setups, $applications, $backup;
 done_testing();
