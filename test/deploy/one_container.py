@@ -119,9 +119,11 @@ def test_init_scripts(place):
         "grep -zc ^PGPASSWORD= /proc/$(head -n 1 $PGDATA/postmaster.pid)/environ").stdout, "0\n")
     node.stop()
 
-    node = Node(place, directory("volume"), scripts={"1.sh": RESTRICT}).become_ready()
+    rules = [f"--login-rule=host {database} all all scram-sha-256" for database in ("template1", "all")]
+    node = Node(place, directory("volume"), rules, {"1.sh": RESTRICT}).become_ready()
     check("a script can restrict the rule for all clients", [node.admits(), node.admits(dbname="postgres")],
           [True, False])
+    check("a narrower rule among the options still counts", node.admits(dbname="template1"))
     node.sql("SELECT quorum.set_login_rule('admin', 'host postgres postgres all scram-sha-256')")
     wait_until("a stored rule to count all the same", lambda: node.admits(dbname="postgres"))
     node.stop()
