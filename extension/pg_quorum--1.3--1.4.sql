@@ -1,7 +1,7 @@
 /*
  * pg_quorum--1.3--1.4.sql
- *	  What extension 1.4 adds to 1.3.  CREATE EXTENSION runs the earlier scripts first, so a new
- *	  installation equals an updated one.  Those scripts are released and must not change.
+ *	  What extension 1.4 adds to 1.3.  Each change is also in install/, so that a new installation
+ *	  equals an updated one; see README.
  *
  * A node's library is replaced before its extension is updated, so the library also serves databases
  * at earlier versions, and other nodes may be at those versions:
@@ -14,6 +14,9 @@
  * There is one section per subject, in alphabetical order, with its objects, comments and privileges.
  */
 \echo Use "ALTER EXTENSION pg_quorum UPDATE TO '1.4'" to load this file. \quit
+
+/* The server resets this at the end of the script. */
+SET LOCAL search_path = pg_catalog, pg_temp;
 
 /* ---- cluster slots ---- */
 
@@ -207,6 +210,7 @@ COMMENT ON COLUMN quorum.table_ddl.origin_node IS 'the node on which a client ra
 COMMENT ON COLUMN quorum.table_ddl.statement IS 'the text of the statement';
 COMMENT ON COLUMN quorum.table_ddl.record IS 'the statement as it was in the log';
 COMMENT ON COLUMN quorum.table_ddl.log_format IS 'the log format that is needed to read the record';
+REVOKE ALL ON quorum.table_ddl FROM PUBLIC;
 GRANT SELECT ON quorum.table_ddl TO quorum_peer;
 GRANT SELECT (change_id, table_id) ON quorum.table_ddl TO quorum_admin;	/* for the checks before a join */
 
@@ -236,3 +240,90 @@ COMMENT ON FUNCTION quorum.check_marking(int, int, bytea) IS
 REVOKE ALL ON FUNCTION quorum.replicate_tables(regclass[], boolean), quorum.check_marking(int, int, bytea) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.replicate_tables(regclass[], boolean) TO quorum_admin;
 GRANT EXECUTE ON FUNCTION quorum.check_marking(int, int, bytea) TO quorum_peer;
+
+/* ---- views that are only created again ---- */
+
+/* With the search path of the earlier scripts, a user's operator could become part of these two. */
+CREATE OR REPLACE VIEW quorum.tables AS
+	SELECT r.schema_name, r.table_name,
+		   CASE WHEN h.quarantined_index IS NOT NULL THEN 'quarantined'
+				WHEN r.state = 'a' THEN 'active' ELSE 'copying' END AS state,
+		   r.row_count,
+		   CASE WHEN c.reltuples >= 0 THEN c.reltuples::bigint END AS estimated_rows,
+		   m.node_name AS origin_node,
+		   r.activated_index, r.table_id
+	FROM quorum.replicated_table r
+		 LEFT JOIN pg_catalog.pg_class c ON c.oid = r.relation
+		 LEFT JOIN quorum.table_health h ON h.table_id = r.table_id
+		 LEFT JOIN quorum.node_members() m ON m.node_id = r.origin_node;
+
+CREATE OR REPLACE VIEW quorum.unreplicated_objects AS
+	WITH capture AS (SELECT state FROM quorum.capture_status),
+	declared AS (
+		SELECT classoid, objoid FROM pg_seclabel WHERE provider = 'pg_quorum'
+		UNION ALL
+		SELECT classoid, objoid FROM pg_shseclabel WHERE provider = 'pg_quorum'),
+	schemas AS (
+		SELECT n.tableoid AS classoid, n.oid,
+			   (n.tableoid, n.oid) IN (TABLE declared) AS is_declared,
+			   EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name IN (n.nspname, '')) AS is_replicated
+		FROM pg_namespace AS n
+		WHERE n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'quorum')),
+	/* A table is listed unless it is known to be replicated, so that no reason can be forgotten. */
+	tables AS (
+		SELECT c.tableoid AS classoid, c.oid, c.relpersistence, s.is_declared,
+			   s.is_replicated AND NOT s.is_declared AS is_shared
+		FROM pg_class AS c JOIN schemas AS s ON s.oid = c.relnamespace
+		WHERE (c.relkind = 'r' OR (c.relkind = 'm' AND (s.is_declared OR NOT s.is_replicated)))
+			AND (c.tableoid, c.oid) NOT IN (TABLE declared)
+			AND c.oid NOT IN (SELECT relation::oid FROM quorum.replicated_table WHERE state = 'a')),
+	objects (classid, objid, rows_only, reason) AS (
+		SELECT classoid, objoid, false, 'declared local' FROM declared
+		UNION ALL
+		SELECT classoid, oid, false, 'the schema is not replicated'
+		FROM schemas WHERE NOT is_replicated AND NOT is_declared
+		UNION ALL
+		SELECT classoid, oid, is_shared,
+			   CASE WHEN is_declared THEN 'the schema is local'
+					WHEN NOT is_shared THEN 'the schema is not replicated'
+					WHEN oid IN (SELECT objoid FROM pg_seclabel
+								 WHERE provider = 'pg_quorum_cluster' AND label = 'local rows')
+						THEN 'keep_rows_local() was called'
+					WHEN relpersistence = 'u' THEN 'unlogged'
+					WHEN (classoid, oid) IN (SELECT classid, objid FROM pg_depend WHERE deptype = 'e')
+						THEN 'tables of extensions are replicated only with complete capture'
+					ELSE 'the rows are not replicated' END
+		FROM tables
+		UNION ALL
+		SELECT d.tableoid, d.oid, false,
+			   CASE WHEN d.datname <> current_database() THEN 'another database'
+					WHEN state IN ('off', 'adopting') THEN 'not replicated as a whole: roles, extensions and settings are local'
+					ELSE 'capture is incomplete: call replicate_database() again' END
+		FROM pg_database AS d, capture
+		WHERE CASE WHEN d.datname = current_database() THEN state <> 'complete'
+				   ELSE d.datname NOT IN ('template0', 'template1') AND d.oid NOT IN
+						(SELECT b.datid FROM quorum.databases AS b WHERE b.state IN ('replicated', 'dropped')) END
+		UNION ALL
+		SELECT r.tableoid, r.oid, false, 'the database is not replicated'
+		FROM pg_authid AS r, capture
+		WHERE state IN ('off', 'adopting') AND r.oid >= 16384 AND (r.tableoid, r.oid) NOT IN (TABLE declared)
+			AND r.rolname NOT IN ('quorum_admin', 'quorum_client', 'quorum_nobody', 'quorum_peer', 'quorum_writer')
+		UNION ALL
+		SELECT tableoid, oid, false, 'each server has its own' FROM pg_tablespace WHERE oid >= 16384
+		UNION ALL
+		SELECT tableoid, oid, false, 'each server has its own' FROM pg_subscription
+		WHERE oid NOT IN (SELECT subid FROM quorum.subscription_copy))
+	SELECT i.type AS kind, i.identity AS object, o.reason, o.rows_only, o.classid, o.objid
+	FROM objects AS o, pg_identify_object(o.classid, o.objid, 0) AS i
+	UNION ALL
+	SELECT 'large objects', count(*) || ' on this node', 'replicated only with complete capture',
+		   false, 'pg_largeobject'::regclass::oid, NULL
+	FROM pg_largeobject_metadata WHERE (TABLE capture) <> 'complete' HAVING count(*) > 0
+	UNION ALL
+	SELECT 'replication slot', slot_name, 'each server has its own', false, NULL, NULL
+	FROM pg_replication_slots
+	WHERE NOT temporary AND slot_name <> 'pg_quorum_anchor'
+		AND (confirmed_flush_lsn >= '40000000/0') IS NOT TRUE	/* the position of a cluster slot */
+	UNION ALL
+	SELECT 'prepared transaction', gid, 'each server has its own', false, NULL, NULL
+	FROM pg_prepared_xacts;

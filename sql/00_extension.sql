@@ -153,6 +153,13 @@ SHOW search_path;
 DROP OPERATOR = (oid, regclass);
 ROLLBACK;
 
+-- an_update_removes_the_operators_of_a_user_that_earlier_scripts_have_used
+WITH type AS (SELECT unnest('{oid, regclass, name, text, int, bigint, numeric, real, float8}'::regtype[]) AS id)
+SELECT * FROM differences((
+	SELECT string_agg(format('CREATE FUNCTION %1$I(%2$s, %3$s) RETURNS bool LANGUAGE sql RETURN true;
+							  CREATE OPERATOR %1$s (LEFTARG = %2$s, RIGHTARG = %3$s, FUNCTION = %1$I)', name, a.id, b.id), ';')
+	FROM unnest('{=, <>, <, >, <=, >=}'::text[]) AS name, type AS a, type AS b));
+
 -- a_schema_of_that_name_is_not_taken_over
 CREATE SCHEMA quorum;
 \set VERBOSITY sqlstate

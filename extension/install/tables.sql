@@ -176,6 +176,7 @@ CREATE TABLE quorum.table_ddl
 	PRIMARY KEY (table_id, place)
 );
 CREATE INDEX ON quorum.table_ddl (place);
+REVOKE ALL ON quorum.table_ddl FROM PUBLIC;
 GRANT SELECT ON quorum.table_ddl TO quorum_peer;
 GRANT SELECT (change_id, table_id) ON quorum.table_ddl TO quorum_admin;
 COMMENT ON TABLE quorum.table_ddl IS
