@@ -144,12 +144,18 @@ $(DATA_built): $(SQL_SUBJECTS:%=extension/install/%.sql) Makefile
 	mv -f $@.tmp $@
 
 # quorumctl is a Python package with a launcher, to which the directory of programs has a link.
-# Without Python it cannot run, and gets no manual page.
+# Without Python it cannot run, and gets no manual page.  The old files are removed first, because
+# an earlier release may have modules that this one lacks.
+QUORUMCTL_PACKAGES = quorumctl/ $(patsubst $(srcdir)/%__init__.py,%,$(wildcard $(srcdir)/quorumctl/*/__init__.py))
 .PHONY: install-quorumctl uninstall-quorumctl
 install: install-quorumctl
 install-quorumctl: installdirs
-	$(MKDIR_P) '$(DESTDIR)$(pkglibdir)/quorumctl'
-	$(INSTALL_DATA) $(wildcard $(srcdir)/quorumctl/*.py $(srcdir)/quorumctl/*.def) '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	rm -rf '$(DESTDIR)$(pkglibdir)/quorumctl'
+	for package in $(QUORUMCTL_PACKAGES); do \
+		$(MKDIR_P) '$(DESTDIR)$(pkglibdir)'/$$package && \
+		$(INSTALL_DATA) $(srcdir)/$$package*.py '$(DESTDIR)$(pkglibdir)'/$$package || exit; \
+	done
+	$(INSTALL_DATA) $(srcdir)/quorumctl/machine_settings.def '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 	$(MKDIR_P) '$(DESTDIR)$(mandir)/man1'
@@ -168,9 +174,9 @@ HAS_SYSTEMD = $(if $(DESTDIR),,$(and $(filter /usr/lib/postgresql/%,$(bindir)),$
 .PHONY: install-units uninstall-units
 install: install-units
 install-units: install-quorumctl
-	$(INSTALL_DATA) $(addprefix $(srcdir)/quorumctl/,$(UNITS)) '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(INSTALL_DATA) $(addprefix $(srcdir)/quorumctl/systemd/,$(UNITS)) '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	$(if $(HAS_SYSTEMD),$(MKDIR_P) $(UNIT_DIRECTORY) && \
-		$(INSTALL_DATA) $(addprefix $(srcdir)/quorumctl/,$(UNITS)) $(UNIT_DIRECTORY)/ && systemctl daemon-reload)
+		$(INSTALL_DATA) $(addprefix $(srcdir)/quorumctl/systemd/,$(UNITS)) $(UNIT_DIRECTORY)/ && systemctl daemon-reload)
 	$(if $(HAS_SYSTEMD),python3 -m compileall -q '$(pkglibdir)/quorumctl' || true)
 
 # The installation for another major version may still need them.

@@ -6,10 +6,12 @@ import re
 from pathlib import Path
 from typing import Callable
 
-from . import VERSION, access, check, config, heal, identifier, init, join, leave, operations, probe
-from . import recover, restart, restore, rotate, run, status, tls, top
-from .errors import Exit, Failure
-from .report import Report
+from . import VERSION
+from .auth import access
+from .base.errors import Exit, Failure
+from .base.report import Report
+from .commands import check, config, heal, init, join, leave, new_identifier, operations, probe, recover, restart
+from .commands import restore, rotate_password, run, status, tls, top
 
 Command = Callable[[argparse.Namespace, Report], Exit]
 
@@ -131,7 +133,7 @@ def create_parser() -> argparse.ArgumentParser:
     sub = command(init.allow, "let more machines connect to this node as peers", True)
     sub.add_argument("hosts", nargs="+", metavar="HOST[:PORT]")
 
-    sub = command(rotate.rotate_password, "change the nodes' password; run it on each machine", True)
+    sub = command(rotate_password.rotate_password, "change the nodes' password; run it on each machine", True)
     sub.add_argument("--password-file", required=True, type=_path, metavar="FILE",
                      help="the new password")
 
@@ -182,7 +184,7 @@ def create_parser() -> argparse.ArgumentParser:
     flag(sub, "--discard-queues", "on the last node, or with --force: DELETE the queues and keys")
     flag(sub, "--force", "leave without telling the other members")
 
-    command(identifier.new_identifier, "give a physical copy its own system identifier", True)
+    command(new_identifier.new_identifier, "give a physical copy its own system identifier", True)
 
     command(status.status, "show the members and their health")
 
@@ -225,7 +227,7 @@ def main() -> int:
     report = Report(arguments.json, arguments.dry_run)
     _warn_of_unused_options(arguments, report)
     if getattr(arguments, "listen", None) is not None:
-        from . import health_endpoint  # only now, because asyncio would slow the start of every command
+        from .commands import health_endpoint  # only now, because asyncio would slow the start of every command
         arguments.function = health_endpoint.serve
     failure = None
     try:

@@ -70,7 +70,7 @@ docker_temp_server_stop()
 
 # This one is our own.  It ends a pg_hba.conf whose owner has chosen the rules, so that the rule of "run" admits
 # nobody else.  The peers' lines and the stored rules will precede the lines with this suffix, which
-# quorumctl/peer_rules.py has too.  So a rule for all clients with which the file ends also gets it.
+# quorumctl/auth/peer_rules.py has too.  So a rule for all clients with which the file ends also gets it.
 quorum_keep_login_rules()
 {
 	local suffix='  # kept  # quorumctl run' last

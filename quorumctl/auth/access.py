@@ -13,18 +13,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Iterable, Optional
 
-from . import address, cluster, files, peer_rules
-from .address import Address
-from .db import Connection
-from .errors import Refused, UsageError
-from .report import Report
-from .server import Server
+from ..base import address, files
+from ..base.address import Address
+from ..base.db import Connection, Conninfo
+from ..base.errors import Refused, Unreachable, UsageError
+from ..base.report import Report
+from ..membership import cluster
+from ..node.server import Server
+from . import peer_rules
 
 PEER_ROLE = "quorum_link"
 SECOND_ROLE_SUFFIX = "_alt"
 
 # A setting of the peer role, so that "join" learns which machines "init" was told to expect.
 PEERS_SETTING = "quorumctl.peers"
+TLS_OPTIONS = ("ssl", "channel_binding", "gssencmode")
 
 
 @dataclass
@@ -34,6 +37,10 @@ class Login:
     password: Optional[str]  # None: a client certificate or an existing rule is enough
     needs_tls: bool
     all_databases: bool = False
+
+
+def needs_tls(conninfo: Conninfo) -> bool:
+    return conninfo.get("sslmode") in ("require", "verify-ca", "verify-full")
 
 
 # ---- the password ----
@@ -199,6 +206,16 @@ def reload(local: Connection) -> None:
     if errors:
         raise Refused("{}, line {}: {}".format(*errors[0]))
     local.run("SELECT pg_reload_conf()")
+
+
+def check_login(server: Server, conninfo: Conninfo) -> None:
+    """As the other nodes will log in.  A reload takes a moment, so a failure is retried."""
+    try:
+        cluster.retry(lambda: Connection({"hostaddr": "", "passfile": str(server.passfile), **conninfo},
+                                         "this server as the peer role").close(), seconds=3)
+    except Unreachable as failure:
+        raise Refused(str(failure), "Check --host, the password, the certificate, and whether an "
+                      "earlier line of pg_hba.conf matches.") from None
 
 
 # ---- the role ----

@@ -5,9 +5,9 @@ import itertools
 from dataclasses import dataclass
 from typing import Iterable, Iterator, NamedTuple, Optional, Union
 
+from ..base.db import Connection, Row
+from ..membership import cluster as clusters
 from . import access, peer_rules
-from . import cluster as clusters
-from .db import Connection, Row
 
 Network = Union[ipaddress.IPv4Network, ipaddress.IPv6Network]
 Field = Union[str, Network]

@@ -9,15 +9,17 @@ import re
 from pathlib import Path
 from typing import Optional
 
-from . import client_rules, independent, peer_rules, preflight
+from ..base.db import Connection, Row
+from ..base.errors import Failure
+from ..base.report import Report
+from ..data import preflight
+from ..membership.cluster import Cluster
+from ..node import independent
+from ..node.server import Server
+from . import client_rules, peer_rules
 from .access import Login
 from .client_rules import Rule
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Failure
 from .peer_rules import FIELD, fields_of
-from .report import Report
-from .server import Server
 
 # It begins like the heading of the peers' lines, so "leave" removes it.
 WITNESS_NOTE = f"{peer_rules.HEADING}: as a witness, this server has not taken over the rules for clients\n"

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 from typing import Callable, Iterable, Iterator, Optional
 
-from . import files
+from ..base import files
 
 FIELD = r'(?:"[^"\n]*"|[^\s"#])+'
 RULE = re.compile(rf"[ \t]*host\w*[ \t]+{FIELD}[ \t]+({FIELD})[ \t].*(?<!\\)\n?")

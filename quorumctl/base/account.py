@@ -48,7 +48,7 @@ class Account:
         return kept
 
 
-def give_up_root() -> None:
+def drop_privileges() -> None:
     """Makes assume() final, for a process that becomes the server."""
     uid, gid = os.geteuid(), os.getegid()
     if os.getuid() != uid:

@@ -4,12 +4,13 @@ import argparse
 import re
 from typing import Optional
 
-from . import cluster as clusters
-from . import files, independent, server_settings, settings
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused, Unreachable, UsageError
-from .report import Report, table
+from ..base import files
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused, Unreachable, UsageError
+from ..base.report import Report, table
+from ..membership import cluster as clusters
+from ..membership.cluster import Cluster
+from ..node import independent, server_settings, settings
 
 # These may contain passwords.
 SECRET = ("primary_conninfo", "ssl_passphrase_command", "archive_command", "restore_command")

@@ -23,16 +23,19 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Optional
 
-from . import account, db, files, identifier, independent, old_data, other_clusters, roll_call, staging, voters
-from . import cluster as clusters
-from . import server as servers
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused
-from .join import Data, Join
-from .report import Report
-from .server import Server
-from .status import problems_of
+from ..base import account, db, files
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused
+from ..base.report import Report
+from ..data import identifier, old_data, staging
+from ..join_steps.state import Data
+from ..membership import discovery, other_clusters, voters
+from ..membership import cluster as clusters
+from ..membership.cluster import Cluster, problems_of
+from ..node import independent
+from ..node import server as servers
+from ..node.server import Server
+from .join import Join
 
 PLAN = "pgsql_tmp_heal"  # base backups skip such a name
 
@@ -42,7 +45,7 @@ LAST_RESYNC = "pg_quorum/pgsql_tmp_journal/last_resync"
 REQUESTS = ("waiting for a clone", "no clone: ")
 FAILING_ENTRY = "a log entry keeps failing"
 
-PATIENCE_SECONDS = 10
+TIMEOUT_SECONDS = 10
 
 # Each clone loads the donor, so one that keeps failing is repeated only now and then.
 PROMPT_ATTEMPTS, PAUSE_SECONDS = 3, 3600
@@ -139,14 +142,14 @@ class Rebuild(Join):
         if self.plan.is_main_process and (self.plan.is_witness or self.plan.is_learner):
             raise Refused('after the restart of the container, "run" would make this node a voter with data')
 
-    def _plan_room(self, members: list[Row], tablespaces: dict[str, Path],
-                   wal: Optional[Path]) -> tuple[bool, bool]:
-        keeps_present, keeps_aside = super()._plan_room(members, tablespaces, wal)
+    def _plan_space(self, members: list[Row], tablespaces: dict[str, Path],
+                    wal: Optional[Path]) -> tuple[bool, bool]:
+        keeps_present, keeps_aside = super()._plan_space(members, tablespaces, wal)
         if not keeps_present and (self._has_old_data() or not keeps_aside):
             raise Refused("the disk has no room to keep the old data beside a clone", "Make room. " + BY_HAND)
         return keeps_present, keeps_aside
 
-    def _name_losses(self, members: list[Row]) -> None:
+    def _report_losses(self, members: list[Row]) -> None:
         """On every run, because the old server may have been started and used since the last one."""
         server = self.server
         if staging.has_data_aside(server.data) and not self._has_old_data():
@@ -172,7 +175,7 @@ class Rebuild(Join):
     def _stop_old_server(self) -> None:
         if self.server.is_main_process():
             self.plan.count_failure(self.server)  # unless "run" clones, the next heal is here again
-            account.give_up_root()  # the pid file is not root's, and may name any process
+            account.drop_privileges()  # the pid file is not root's, and may name any process
             self.report.say('The container restarts, and "run" then clones a member.')
             self.server.send_signal(signal.SIGINT)
             raise ContainerRestarts
@@ -186,14 +189,14 @@ class Rebuild(Join):
             if clusters.status_of(self.donor)["applied_index"] < chosen:
                 raise Failure(f"{self.donor.label} has not applied log index {chosen}")
 
-        clusters.retry(check_donor, voters.READY_PATIENCE_SECONDS)
+        clusters.retry(check_donor, voters.READY_TIMEOUT_SECONDS)
         self.has_begun_clone = True
         super()._fill(copy, tablespaces, wal)
         staging.write_mark(copy, {**(staging.read_mark(copy) or {}), "is_healing": True})
 
-    def _give_up_data(self) -> None:
+    def _invalidate_data(self) -> None:
         """The next run clones again, for example if the log was not kept for long enough."""
-        super()._give_up_data()
+        super()._invalidate_data()
         self._change_mark(is_healing=True)
 
     def _own_conninfo(self) -> db.Conninfo:
@@ -230,11 +233,11 @@ class Heal:
                         return Cluster(node, self.credentials).current_members()
             raise NotNow("no other member answers and has a quorum", "Start a majority of the voters.")
 
-        return clusters.retry(attempt, PATIENCE_SECONDS)
+        return clusters.retry(attempt, TIMEOUT_SECONDS)
 
     def _check_donor(self, member: Row, plan: Plan) -> None:
         with self._reach(member["conninfo"], f'node "{member["node_name"]}"') as node:
-            lineage, status = list(roll_call.lineage_of(node)), clusters.status_of(node)
+            lineage, status = list(discovery.lineage_of(node)), clusters.status_of(node)
             if other_clusters.cluster_id(node) != plan.cluster_id or plan.lineage not in ([], lineage):
                 raise Failure(f"{node.label} does not have this node's history")
             if node.major_version != plan.major_version and not plan.is_witness:
@@ -325,7 +328,7 @@ class Heal:
         if plan.failures >= PROMPT_ATTEMPTS and 0 <= time.time() - plan.failed_at < PAUSE_SECONDS:
             raise Failure(f"{plan.failures} clones have failed, so the next begins an hour after the last",
                           'See the earlier messages. "quorumctl join --rebuild" tries at once.')
-        donor = clusters.retry(lambda: self._find_donor(plan), PATIENCE_SECONDS)
+        donor = clusters.retry(lambda: self._find_donor(plan), TIMEOUT_SECONDS)
         arguments = self.arguments.parse([
             "join", "--rebuild", f"--name={plan.name}", f"--host={clusters.address_of(asdict(plan))}",
             f"--via={donor['conninfo']}", f"--set=archive_mode={plan.archive_mode}",

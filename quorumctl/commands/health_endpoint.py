@@ -19,13 +19,13 @@ from http import HTTPStatus
 from typing import Optional
 from urllib.parse import parse_qsl
 
-from . import account
-from . import server as servers
-from .address import Address
-from .db import Connection, Row
-from .errors import Exit, Failure, UsageError
-from .report import Report
-from .server import Server
+from ..base import account
+from ..base.address import Address
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, UsageError
+from ..base.report import Report
+from ..node import server as servers
+from ..node.server import Server
 
 ANSWER_SECONDS = 2          # a server that takes longer is taken to hang
 IDLE_SECONDS = 0.5          # between queries without a request, and between attempts to connect
@@ -132,7 +132,7 @@ class Observer:
         self._connection.run("SET application_name = 'quorumctl health endpoint'")
         return self._connection
 
-    def _give_up(self, state: str, reason: str) -> Reading:
+    def _unavailable(self, state: str, reason: str) -> Reading:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
@@ -144,16 +144,16 @@ class Observer:
             # A smart shutdown would wait for the connection.  So would DROP DATABASE on a server that is
             # no member; on a member, pg_quorum's own workers are in this database anyway.
             if (state := self._server.state()) != "ready":
-                return self._give_up({None: "stopped", "stopping": "stopping"}.get(state, "starting"),
-                                     f"the server is {state or 'not running'}")
+                return self._unavailable({None: "stopped", "stopping": "stopping"}.get(state, "starting"),
+                                         f"the server is {state or 'not running'}")
             if not self._server.node_name:
-                return self._give_up("unknown", "the server is not a member of a cluster")
+                return self._unavailable("unknown", "the server is not a member of a cluster")
             if self._connection is None and time.monotonic() < self._next_attempt:
                 return Reading()
             row, = (self._connection or self._connect()).rows(QUERY)
         except (Failure, OSError) as failure:
             self._next_attempt = time.monotonic() + IDLE_SECONDS
-            return self._give_up("unknown", str(failure))
+            return self._unavailable("unknown", str(failure))
         kind = ("writer" if row["is_writer"] else "unready" if not row["is_ready"]
                 else "voter" if row["is_voter"] else "learner")
         self._say({"writer": "this node accepts writes", "unready": "this node is not ready"}.get(
@@ -298,5 +298,5 @@ def serve(arguments: argparse.Namespace, report: Report) -> Exit:
     if report.dry_run:
         report.step(f"answer health checks on {address}")
         return Exit.OK
-    account.give_up_root()
+    account.drop_privileges()
     return asyncio.run(_listen(address, Observer(server, report)))

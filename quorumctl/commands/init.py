@@ -7,50 +7,30 @@ import shlex
 from pathlib import Path
 from typing import Optional
 
-from . import access, account, address, check, cluster, db, files, independent, loopback
-from . import other_clusters, other_databases, preflight, settings, timer
-from . import server as servers
-from .access import Login
-from .address import Address
-from .db import Connection, Conninfo
-from .errors import Exit, Failure, Refused, RestartNeeded, Unreachable, UsageError
-from .report import Report
-from .server import Server
-
-TLS_OPTIONS = ("ssl", "channel_binding", "gssencmode")
-
-
-def own_address(text: str) -> Address:
-    node = Address.parse(text)
-    if node.is_network or node.host in settings.WILDCARDS:
-        raise UsageError("--host takes the address at which the other nodes reach this one")
-    return node
-
-
-def needs_tls(conninfo: Conninfo) -> bool:
-    return conninfo.get("sslmode") in ("require", "verify-ca", "verify-full")
+from ..auth import access
+from ..auth.access import Login
+from ..base import account, address, db, files, loopback
+from ..base.address import Address
+from ..base.db import Connection, Conninfo
+from ..base.errors import Exit, Failure, Refused, RestartNeeded, UsageError
+from ..base.report import Report
+from ..data import preflight
+from ..membership import cluster, other_clusters
+from ..node import heal_timer, independent, other_databases, settings, suitability
+from ..node import server as servers
+from ..node.server import Server
 
 
 def _link_conninfo(local: Connection, node: Address, arguments: argparse.Namespace) -> Conninfo:
     tls = db.parse_conninfo(arguments.tls or "")
-    if not all(name.startswith(TLS_OPTIONS) for name in tls):
+    if not all(name.startswith(access.TLS_OPTIONS) for name in tls):
         raise UsageError("--tls takes only libpq's options for encryption, such as sslmode")
     if local.setting("ssl") == "on":
         tls.setdefault("sslmode", "require")
-    elif needs_tls(tls):
+    elif access.needs_tls(tls):
         raise Refused("this server does not have TLS", "Give it a certificate, and set ssl = on.")
     return {"host": node.host, "port": str(node.port), "dbname": local.database,
             "user": arguments.peer_role, **tls}
-
-
-def check_login(server: Server, conninfo: Conninfo) -> None:
-    """As the other nodes will log in.  A reload takes a moment, so a failure is retried."""
-    try:
-        cluster.retry(lambda: Connection({"hostaddr": "", "passfile": str(server.passfile), **conninfo},
-                                         "this server as the peer role").close(), seconds=3)
-    except Unreachable as failure:
-        raise Refused(str(failure), "Check --host, the password, the certificate, and whether an "
-                      "earlier line of pg_hba.conf matches.") from None
 
 
 def _refuse_other_node(server: Server, arguments: argparse.Namespace) -> None:
@@ -85,7 +65,7 @@ def _wanted_settings(server: Server, local: Connection, node: Address, aliases: 
     settings.listen_at(wanted, aliases)
     if settings.need_restart(local, wanted):  # a server that was prepared by hand is not restarted just for this
         wanted["max_worker_processes"] = str(max(int(wanted["max_worker_processes"]), settings.AMPLE_WORKERS))
-    settings.spare_standbys(server, local, wanted, report)
+    settings.protect_standbys(server, local, wanted, report)
     wanted.update({name: value for name, value in settings.FOR_NEW_CLUSTERS.items() if not server.setting(name)})
     return wanted
 
@@ -110,7 +90,7 @@ def _load_library(server: Server, local: Connection, wanted: settings.Settings, 
 
 def _findings(local: Connection, all_databases: bool) -> list[db.Row]:
     """With all_databases, the other databases are not going to stay local."""
-    return [finding for finding in check.database_findings(local)
+    return [finding for finding in suitability.database_findings(local)
             if not (all_databases and finding["problem"] == "database: another database")]
 
 
@@ -184,7 +164,7 @@ def _password(server: Server, local: Connection, node: Address, given: Optional[
 def init(arguments: argparse.Namespace, report: Report) -> Exit:
     if arguments.all_databases and arguments.writes == "any":
         raise UsageError("--all-databases needs single-primary mode", "Omit --writes.")
-    node = own_address(arguments.host)
+    node = settings.parse_host(arguments.host)
     peers = address.parse_list(arguments.peers)
     path: Optional[Path] = arguments.password_file
     given = access.read_password_file(path) if path and path.exists() else None
@@ -194,7 +174,7 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     if not server.is_running() and arguments.restart and report.step("start the server"):
         server.start()
     local = server.connect_to_change(arguments.dbname)
-    if check.show(check.server_findings(local), report):
+    if suitability.show(suitability.server_findings(local), report):
         raise Refused("this server cannot become a node")
 
     port = int(local.setting("port"))
@@ -221,7 +201,7 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     if not arguments.all_databases and not is_independent:
         other_databases.warn_before_joins(server, local, report)
     password = _password(server, local, node, given, conninfo["user"], path, report)
-    login = Login(conninfo["user"], local.database, password, needs_tls(conninfo),
+    login = Login(conninfo["user"], local.database, password, access.needs_tls(conninfo),
                   arguments.all_databases or cluster.replicates_instance(local))
     wanted = _wanted_settings(server, local, node, aliases, report)
     if is_independent != independent.is_set_on(server):
@@ -233,10 +213,10 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         access.reload(local)
     local = _load_library(server, local, wanted, arguments.restart, report)
 
-    if not check.has_extension(local) and report.step("create extension pg_quorum"):
+    if not cluster.has_extension(local) and report.step("create extension pg_quorum"):
         local.run("CREATE EXTENSION pg_quorum")
     if server.node_name is None and not arguments.no_adopt:  # beside marked tables, local data is the rule
-        timer.enable(server, True, report)
+        heal_timer.enable(server, True, report)
     if report.dry_run and server.node_name is None:
         report.step(f"set up role {login.role}")
         report.step(f"create a cluster with node {arguments.name}")
@@ -252,10 +232,10 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     unfinished = server.data / "quorumctl.creating"
     writes = arguments.writes or ("leader" if server.node_name is None or unfinished.exists() else None)
     if server.node_name is None:
-        if not arguments.no_adopt and check.show(_findings(local, arguments.all_databases), report):
+        if not arguments.no_adopt and suitability.show(_findings(local, arguments.all_databases), report):
             raise Refused("this database cannot be replicated",
                           "Correct the errors above, and run this command again.")
-        check_login(server, conninfo)
+        access.check_login(server, conninfo)
         report.step(f"create a cluster with node {arguments.name}")
         files.write(unfinished, "")
         local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
@@ -291,7 +271,7 @@ def allow(arguments: argparse.Namespace, report: Report) -> Exit:
     node, conninfo = cluster.address_of(member), cluster.conninfo_of(member)
     login = Login(conninfo["user"], local.database,
                   access.stored_password(server.passfile, conninfo["user"], local.database, node),
-                  needs_tls(conninfo), cluster.replicates_instance(local))
+                  access.needs_tls(conninfo), cluster.replicates_instance(local))
     peers = [peer.with_default_port(node.port or 5432) for peer in peers]
     access.store_password(server, login, peers, report)
     access.allow_logins(server, login, peers, report)

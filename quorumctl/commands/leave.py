@@ -16,14 +16,19 @@ import shutil
 from pathlib import Path
 from typing import Iterator, Optional
 
-from . import access, check, files, independent, peer_rules, restart, settings, staging, standby, successor, timer
-from . import cluster as clusters
-from . import server as servers
-from .address import Address
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused, RestartNeeded
-from .other_databases import READ_ONLY
-from .report import Report
+from ..auth import access, peer_rules
+from ..base import files
+from ..base.address import Address
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused, RestartNeeded
+from ..base.report import Report
+from ..data import staging, standby
+from ..membership import successor
+from ..membership import cluster as clusters
+from ..node import heal_timer, independent, settings
+from ..node import server as servers
+from ..node.other_databases import READ_ONLY
+from . import restart
 
 # What the server no longer knows after step 2; see _write_note().
 NOTE = "quorumctl.leaving"
@@ -93,7 +98,7 @@ class Departure:
     def _check(self, local: Connection) -> None:
         if standby.in_recovery(local):
             raise Refused("this server is a standby", "Promote it first.")
-        if self.arguments.restart and check.library_is_loaded(local):
+        if self.arguments.restart and clusters.library_is_loaded(local):
             self.server.check_may_stop("Stop the container, and run this command in a new one that "
                                        "has its volume.")
         restart.check_would_start(self.server, local)
@@ -223,7 +228,7 @@ class Departure:
     def _leave_cluster(self) -> None:
         """Also for the tables of a node whose identity an interrupted call has deleted."""
         with self._connect(self.database) as local:
-            if not check.has_extension(local) or not check.library_is_loaded(local):
+            if not clusters.has_extension(local) or not clusters.library_is_loaded(local):
                 return
             is_member = self.server.node_name is not None
             if not is_member and not self.note["others_go_on"]:
@@ -244,7 +249,7 @@ class Departure:
             local.run("DROP EXTENSION IF EXISTS pg_quorum")
 
         for local in self._each_database():
-            if check.has_extension(local) and self.report.step(f"drop the extension in {local.database}"):
+            if clusters.has_extension(local) and self.report.step(f"drop the extension in {local.database}"):
                 clusters.retry(lambda: check_released(local))
 
     # ---- 3. the library ----
@@ -266,7 +271,7 @@ class Departure:
         if changes and report.step(f'take pg_quorum out of "{server.auto_conf}"'):
             files.change_settings(server.auto_conf, changes)
         with server.connect(self.database) as local:
-            if not check.library_is_loaded(local):
+            if not clusters.library_is_loaded(local):
                 return
             if not self.arguments.restart and not report.dry_run:
                 raise RestartNeeded("the server must restart to unload the library",
@@ -351,12 +356,12 @@ class Departure:
         with server.connect(self.database) as local:
             self._check(local)
             if server.node_name is None and not self.note and (
-                    check.has_extension(local) or check.library_is_loaded(local)):
+                    clusters.has_extension(local) or clusters.library_is_loaded(local)):
                 self._write_note(local, [])
         self._check_dependents()
         if server.node_name is not None:
             self._end_membership()
-        timer.disable(server, report)
+        heal_timer.disable(server, report)
         if self.note:
             self._leave_cluster()
             if self.arguments.writable and not report.dry_run:

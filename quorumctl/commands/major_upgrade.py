@@ -10,16 +10,20 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Optional
 
-from . import client_rules, declared, files, login_rules, peer_rules, preflight, settings, timer
-from . import server as servers
-from .db import Row
-from .errors import Failure, Refused, UsageError
-from .join import Data, Join
-from .roll_call import Answer
-from .server import Server
+from ..auth import client_rules, login_rules, peer_rules
+from ..base import files
+from ..base.db import Row
+from ..base.errors import Failure, Refused, UsageError
+from ..data import preflight
+from ..join_steps.state import Data
+from ..membership.discovery import Answer
+from ..node import declared, heal_timer, settings
+from ..node import server as servers
+from ..node.server import Server
+from .join import Join
 
 # Beside the tuning, these settings of a machine hold for all nodes of "run", whose machines are alike.
-INHERITED = ("ssl", "ssl_*", "unix_socket_*", "log_directory", "krb_server_keyfile", timer.SETTING)
+INHERITED = ("ssl", "ssl_*", "unix_socket_*", "log_directory", "krb_server_keyfile", heal_timer.SETTING)
 
 # Any other value of a line with settings.DEFAULT_PREFIX is the checksum of a default that the cluster stores.
 NO_STORED_DEFAULT = (None, "overridden", "00000000")

@@ -4,10 +4,11 @@ import argparse
 import contextlib
 import time
 
-from . import cluster as clusters
-from . import restart, status, successor
-from .errors import Exit, Failure, Refused, Unreachable
-from .report import Report
+from ..base.errors import Exit, Failure, Refused, Unreachable
+from ..base.report import Report
+from ..membership import successor
+from ..membership import cluster as clusters
+from . import restart
 
 OBJECT_IN_USE = "55006"
 
@@ -20,12 +21,12 @@ def switchover(arguments: argparse.Namespace, report: Report) -> Exit:
         if not member["is_voter"] or member["role"] == "witness":
             raise Refused(f'node "{target}" is a {member["role"] or "learner"}, so it cannot lead')
     before = clusters.status_of(cluster.entry)["leader_name"]
-    problems = status.problems_of(cluster.entry)  # those that compare a node with the leader end with the switchover
+    problems = clusters.problems_of(cluster.entry)  # those that compare a node with the leader end with the switchover
 
     def name_problems(name: str) -> None:
         report.result["problems"] = [problem for problem in problems if problem["node_name"] == name != before]
         for problem in report.result["problems"]:
-            report.warn(status.describe_problem(problem))
+            report.warn(clusters.describe_problem(problem))
 
     target, lockout = successor.choose(cluster, target)
     if target is not None:

@@ -10,12 +10,12 @@ import socket
 import struct
 from typing import Optional
 
-from . import server as servers
-from .db import Connection
-from .errors import Exit, Failure
-from .report import Report
-from .roll_call import ENCRYPTION_REQUESTS, UNFINISHED
-from .server import Server
+from ..base.db import Connection
+from ..base.errors import Exit, Failure
+from ..base.report import Report
+from ..membership.discovery import ENCRYPTION_REQUESTS, UNFINISHED
+from ..node import server as servers
+from ..node.server import Server
 
 QUESTIONS = ("alive", "ready", "writer")
 TIMEOUT_SECONDS = 10
@@ -49,7 +49,7 @@ def _hangs(server: Server) -> bool:
     return False
 
 
-def obstacle_to_life(server: Server) -> Optional[str]:
+def liveness_problem(server: Server) -> Optional[str]:
     """A restart cures neither the lack of a quorum, nor a long recovery, nor a full server."""
     state = server.state()
     if state not in (None, "ready") or server.data.exists() and _is_being_set_up(server):
@@ -57,7 +57,7 @@ def obstacle_to_life(server: Server) -> Optional[str]:
     return f"the server has not answered for {TIMEOUT_SECONDS} s" if _hangs(server) else None
 
 
-def obstacle_in_session(server: Server, local: Connection, question: str) -> Optional[str]:
+def problem_in_session(server: Server, local: Connection, question: str) -> Optional[str]:
     if local.value("SELECT current_setting(%s, true)", UNFINISHED) or not server.node_name:
         return "its set-up is not finished"
     if question == "writer":
@@ -67,11 +67,11 @@ def obstacle_in_session(server: Server, local: Connection, question: str) -> Opt
 
 def _obstacle(server: Server, question: str) -> Optional[str]:
     if question == "alive":
-        return obstacle_to_life(server)
+        return liveness_problem(server)
     if (state := server.state()) != "ready":
         return f"the server is {state or 'not running'}"
     with server.connect(server.setting("quorum.database") or "postgres") as local:
-        return obstacle_in_session(server, local, question)
+        return problem_in_session(server, local, question)
 
 
 def answer(question: str, obstacle: Optional[str]) -> str:

@@ -11,13 +11,17 @@ import re
 import socket
 from typing import NamedTuple, Optional
 
-from . import cluster as clusters
-from . import db, files, independent, join, old_data, other_clusters, roll_call, staging, turns, voters
-from . import server as servers
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused, Unreachable
-from .report import Report
+from ..base import db, files
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused, Unreachable
+from ..base.report import Report
+from ..data import old_data, staging
+from ..membership import cluster_lock, discovery, other_clusters, voters
+from ..membership import cluster as clusters
+from ..membership.cluster import Cluster
+from ..node import independent
+from ..node import server as servers
+from . import join
 
 # The options of a join that has begun, and has perhaps deleted the node's identity.  A join takes
 # a directory with only such files for an empty one.
@@ -57,7 +61,7 @@ def may_be_running(member: Row) -> bool:
     address = clusters.address_of(member)
     try:
         socket.create_connection((address.host, address.port or 5432), timeout=3).close()
-        return not roll_call.has_no_data(address)
+        return not discovery.has_no_data(address)
     except OSError:
         return False
 
@@ -81,7 +85,7 @@ class Recovery:
         self.server.lock()
         self.plan = self.server.data / PLAN
 
-    def _survey(self, cluster: Cluster, nodes: turns.Members) -> list[Survivor]:
+    def _survey(self, cluster: Cluster, nodes: cluster_lock.Members) -> list[Survivor]:
         survivors = []
         for name, node in nodes.answering.items():
             status = clusters.status_of(node)
@@ -92,7 +96,7 @@ class Recovery:
                                           not clusters.is_witness(node)))
         return survivors
 
-    def _check_is_lost(self, cluster: Cluster, nodes: turns.Members, survivors: list[Survivor]) -> None:
+    def _check_is_lost(self, cluster: Cluster, nodes: cluster_lock.Members, survivors: list[Survivor]) -> None:
         members = cluster.members()
         for member in members:
             if member["node_name"] in nodes.silent and may_be_running(member):
@@ -117,7 +121,7 @@ class Recovery:
                           "no data node has survived", "Start one, or restore a backup.")
         return most_advanced(candidates)
 
-    def _name_losses(self, best: Survivor, survivors: list[Survivor], lost: list[str]) -> None:
+    def _report_losses(self, best: Survivor, survivors: list[Survivor], lost: list[str]) -> None:
         try:
             best.node.run("SELECT quorum.force_new_cluster()")
         except Refused as refusal:
@@ -143,7 +147,7 @@ class Recovery:
 
     def _find_or_force(self, cluster: Cluster) -> tuple[Optional[Row], int]:
         """Returns a data node of the cluster that goes on, unless that includes this node."""
-        with turns.take(cluster, self.report) as nodes:
+        with cluster_lock.acquire(cluster, self.report) as nodes:
             if cluster.entry_name in nodes.silent:
                 raise nodes.silent[cluster.entry_name]
             survivors = self._survey(cluster, nodes)
@@ -172,7 +176,7 @@ class Recovery:
             survivors = [each for each in survivors if each.status["role"] != "removed"]
             self._check_is_lost(cluster, nodes, survivors)
             best = self._choose(survivors)
-            self._name_losses(best, survivors, sorted(
+            self._report_losses(best, survivors, sorted(
                 {*nodes.answering, *nodes.silent} - {each.name for each in survivors}))
             if not self.arguments.accept_data_loss and not self.report.dry_run:
                 raise Refused("a recovery can lose committed transactions",
@@ -180,7 +184,7 @@ class Recovery:
                               "nodes cannot start, and add --accept-data-loss.")
             self.report.result["survivor"] = best.name
             if self.report.step(f"make {best.name} the only voter"):
-                # A new primary ends the sessions that hold advisory locks, such as that of the turn.
+                # A new primary ends the sessions that hold advisory locks, such as the cluster lock.
                 with best.node.another() as node:
                     node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
                 others = [each.name for each in survivors if each is not best]
@@ -262,12 +266,12 @@ class Recovery:
                         f"that no other node has. Save those. {independent.HOW_TO_REJOIN}")
             return Exit.OK if report.dry_run else Exit.DEGRADED
         if not self.arguments.rebuild:
-            old_data.name_losses(server, database, report)
+            old_data.report_losses(server, database, report)
             report.warn(f"the cluster goes on without {server.node_name}. Save what only this server "
                         "has, and run this command with --rebuild, which DELETES its data and joins again.")
             return Exit.OK if report.dry_run else Exit.DEGRADED
         if report.dry_run:
-            old_data.name_losses(server, database, report)
+            old_data.report_losses(server, database, report)
             report.step(f"replace this server's data, and join {leader['node_name']}")
             return Exit.OK
         with server.connect(database) as local:

@@ -1,7 +1,7 @@
 """restart: restarts this machine's server, while the other nodes can do without it.
 
 No node can restart another, so the command runs on each machine.  If it runs on several at once,
-they take turns (turns.py), and the leader's waits until no other is left.
+one acts at a time (cluster_lock.py), and the leader's waits until no other is left.
 """
 
 import argparse
@@ -9,15 +9,17 @@ import contextlib
 import time
 from typing import Optional
 
-from . import cluster as clusters
-from . import db, preflight, settings, successor, turns
-from . import server as servers
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused, Unreachable
-from .report import Report
-from .server import Server
-from .status import problems_of
+from ..base import db
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused, Unreachable
+from ..base.report import Report
+from ..data import preflight
+from ..membership import cluster_lock, successor
+from ..membership import cluster as clusters
+from ..membership.cluster import Cluster, problems_of
+from ..node import settings
+from ..node import server as servers
+from ..node.server import Server
 
 # Held on a node's own server while its command runs.  pg_locks shows the two numbers as they are.
 QUEUE_LOCK = (int.from_bytes(b"quor", "big"), int.from_bytes(b"rest", "big"))
@@ -57,7 +59,7 @@ def _is_pending(local: Connection) -> bool:
         " WHERE error IS NOT NULL"))
 
 
-def _unfitness(node: Connection, members: list[Row]) -> Optional[str]:
+def _health_problem(node: Connection, members: list[Row]) -> Optional[str]:
     """Why another member cannot be counted on.  Each is asked itself, because reports can be old."""
     status = clusters.status_of(node)
     if not status["has_quorum"] or status["last_error"]:
@@ -99,7 +101,7 @@ class Restart:
             raise Refused(f"{self.name} would start with another quorum.database, and look like a primary",
                           f'Set quorum.database to "{self.database}" again.')
 
-    def _objection(self, cluster: Cluster, nodes: turns.Members) -> Optional[str]:
+    def _objection(self, cluster: Cluster, nodes: cluster_lock.Members) -> Optional[str]:
         members = cluster.members()
         voters = [member for member in members if member["is_voter"]]
         if self.name not in (voter["node_name"] for voter in voters):
@@ -110,7 +112,7 @@ class Restart:
         fit = []
         for voter in running:
             node = nodes.answering[voter["node_name"]]
-            if why := _unfitness(node, [other for other in running if other is not voter]):
+            if why := _health_problem(node, [other for other in running if other is not voter]):
                 reasons[voter["node_name"]] = why
             else:
                 fit.append(clusters.status_of(node)["role"])
@@ -126,25 +128,25 @@ class Restart:
                     return f"{self.name} could not link to {voter['node_name']} again: {why}"
         return None
 
-    def _others_go_first(self, nodes: turns.Members, began: float) -> bool:
+    def _others_go_first(self, nodes: cluster_lock.Members, began: float) -> bool:
         others = [node for name, node in nodes.answering.items() if name != self.name]
         return bool(others) and not self.report.dry_run and (
             time.monotonic() < began + LEADER_GRACE_SECONDS
             or any(node.value(IS_QUEUED, *QUEUE_LOCK) for node in others))
 
     def _wait_until_back(self) -> None:
-        """The next machine's turn begins afterwards.  A long backlog is no failure."""
-        position, deadline = None, time.monotonic() + clusters.PATIENCE_SECONDS
+        """The next machine gets the lock afterwards.  A long backlog is no failure."""
+        position, deadline = None, time.monotonic() + clusters.TIMEOUT_SECONDS
         while True:
             try:
                 with self.server.connect(self.database) as local:
                     status = clusters.status_of(local)
-                    why = _unfitness(local, [])
+                    why = _health_problem(local, [])
                 if why is None:
                     return
                 if status["applied_index"] != position:
                     position = status["applied_index"]
-                    deadline = time.monotonic() + clusters.PATIENCE_SECONDS
+                    deadline = time.monotonic() + clusters.TIMEOUT_SECONDS
             except Unreachable as failure:
                 why = str(failure)
             if time.monotonic() > deadline:
@@ -153,12 +155,12 @@ class Restart:
             self.report.progress(f"waiting for {self.name}: {why}")
             time.sleep(clusters.RETRY_SECONDS)
 
-    def _restart_in_turn(self, local: Connection, began: float) -> Optional[str]:
+    def _restart_under_lock(self, local: Connection, began: float) -> Optional[str]:
         """Waits while other machines restart.  Returns an objection, or None after the restart."""
         cluster = Cluster(local, {"passfile": str(self.server.passfile)})
         local.run("SELECT pg_advisory_lock_shared(%s, %s)", *QUEUE_LOCK)
         while True:
-            with turns.take(cluster, self.report) as nodes:
+            with cluster_lock.acquire(cluster, self.report) as nodes:
                 status = clusters.status_of(local)
                 is_leader = status["role"] == "leader"
                 objection = self._objection(cluster, nodes)
@@ -186,7 +188,7 @@ class Restart:
                             switch_over(restarted, "the new leader", self.report, self.name)
                     return None
             self.report.progress("the leader waits for the other nodes to restart")
-            turns.pause()
+            cluster_lock.back_off()
 
     def _restart(self) -> None:
         began = time.monotonic()
@@ -194,16 +196,16 @@ class Restart:
         while True:
             with self.server.connect(self.database) as local:
                 try:
-                    objection = self._restart_in_turn(local, began)
+                    objection = self._restart_under_lock(local, began)
                 except Unreachable as failure:
                     objection = str(failure)  # as after a failover
             if objection is None:
                 return
-            objections += 1  # not a deadline, because the wait for a turn has no limit
-            if self.report.dry_run or objections * turns.RETRY_SECONDS > clusters.PATIENCE_SECONDS:
+            objections += 1  # not a deadline, because the wait for the lock has no limit
+            if self.report.dry_run or objections * cluster_lock.RETRY_SECONDS > clusters.TIMEOUT_SECONDS:
                 raise Refused(objection, 'Cure what "quorumctl status" shows, or use --allow-outage.')
             self.report.progress(objection.partition("\n")[0])
-            turns.pause()
+            cluster_lock.back_off()
 
     def run(self) -> Exit:
         report = self.report

@@ -18,15 +18,18 @@ import shutil
 import time
 from typing import Optional
 
-from . import access, account, address, check, db, files, heal, identifier, init, loopback, other_databases
-from . import restored_config, settings, staging, standby, timer
-from . import cluster as clusters
-from . import server as servers
-from .access import Login
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused, UsageError
-from .report import Report
-from .undo import Undo
+from ..auth import access
+from ..auth.access import Login
+from ..base import account, address, db, files, loopback
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused, UsageError
+from ..base.report import Report
+from ..data import identifier, staging, standby
+from ..data.undo import Undo
+from ..membership import cluster as clusters
+from ..node import heal_timer, other_databases, restored_config, settings
+from ..node import server as servers
+from . import heal
 
 # What a later run cannot find out again.  Backups skip this name, and it is deleted with the data.
 NOTE = "pg_quorum/pgsql_tmp_restore"
@@ -64,7 +67,7 @@ class Restore:
     def __init__(self, arguments: argparse.Namespace, report: Report, password: Optional[str] = None) -> None:
         self.arguments = arguments
         self.report = report
-        self.node = init.own_address(arguments.host)
+        self.node = settings.parse_host(arguments.host)
         self.peers = address.parse_list(arguments.peers)
         self.overrides = settings.parse_overrides(arguments.set)
         self.tls = restored_config.link_options(arguments)
@@ -173,7 +176,7 @@ class Restore:
         if exists:
             with self.server.connect(self.database) as local:
                 # A witness has a position too, but no lineage.
-                if check.has_extension(local) and (
+                if clusters.has_extension(local) and (
                         local.value("SELECT true FROM quorum.replicated_table") or _has(local, "quorum.lineage")
                         and local.value("SELECT true FROM quorum.lineage, quorum.position"
                                         " WHERE cluster_id IS NOT NULL AND applied_index > 0")):
@@ -219,7 +222,8 @@ class Restore:
         restored_config.repair_files(server, self.arguments.staging, report)
         self.node = restored_config.adapt(server, self.arguments, self.database, self.node, self.peers,
                                           self.overrides, report)
-        restored_config.set_up_tls(server, self.arguments, self.node, self.overrides, init.needs_tls(self.tls), report)
+        restored_config.set_up_tls(server, self.arguments, self.node, self.overrides,
+                                   access.needs_tls(self.tls), report)
         restored_config.isolate(server, report)
         if self.is_fresh and self.overrides.get("archive_mode", "off") != "off":
             restored_config.begin_new_timeline(server, report)
@@ -299,11 +303,12 @@ class Restore:
         conninfo = {"host": self.node.host, "port": str(self.node.port), "dbname": self.database, "user": role,
                     **({"sslmode": "require"} if server.setting("ssl") == "on" else {}), **self.tls}
         self._set_password(local, role, nodes)
-        login = Login(role, self.database, self.password, init.needs_tls(conninfo), clusters.replicates_instance(local))
+        login = Login(role, self.database, self.password, access.needs_tls(conninfo),
+                      clusters.replicates_instance(local))
         access.store_password(server, login, nodes, report)
         access.allow_logins(server, login, nodes + loopback.aliases(self.node, nodes), report)
         access.reload(local)
-        init.check_login(server, conninfo)
+        access.check_login(server, conninfo)
         return conninfo
 
     # ---- 4. the cluster ----
@@ -424,7 +429,7 @@ class Restore:
         self._start()
         self._wait_until_ready()
         other_databases.open_server(server)
-        timer.enable(server, False, report)  # the backup has the setting, but not the old machine's timer
+        heal_timer.enable(server, False, report)  # the backup has the setting, but not the old machine's timer
         if self.arguments.staging:
             self._warn_of_foreign_servers()
         self._note(is_finished=True, cluster_id=server.cluster_id)

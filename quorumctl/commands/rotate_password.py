@@ -14,13 +14,14 @@ role to change to is the one that has the new password, or else the one that is 
 import argparse
 from typing import Callable, Optional
 
-from . import access, db, init
-from . import cluster as clusters
-from . import server as servers
-from .access import Login
-from .db import Connection, Row
-from .errors import Exit, Failure, Refused
-from .report import Report
+from ..auth import access
+from ..auth.access import Login
+from ..base import db
+from ..base.db import Connection, Row
+from ..base.errors import Exit, Failure, Refused
+from ..base.report import Report
+from ..membership import cluster as clusters
+from ..node import server as servers
 
 RELOAD_SECONDS = 2
 RELINK_SECONDS = 10
@@ -152,7 +153,7 @@ class Rotation:
 
     def prepare(self) -> None:
         login = Login(self.new, self.local.database, self.password,
-                      init.needs_tls(clusters.conninfo_of(self.own)))
+                      access.needs_tls(clusters.conninfo_of(self.own)))
         self._set_up_role()
         access.store_password(self.server, login, self.addresses, self.report)
         access.copy_login_rules(self.server, self.old, self.new, self.report)

@@ -25,15 +25,19 @@ import sys
 import time
 from typing import Callable, Optional
 
-from . import access, account, address, db, declared, files, init, major_upgrade, new_data, old_data
-from . import restore, restored_config, roll_call, settings, staging
-from . import cluster as clusters
-from . import server as servers
-from .access import Login
-from .errors import Exit, Failure, Refused, Unreachable, UsageError
-from .report import Report
-from .roll_call import CREATING, RESTORING, UNFINISHED, Answer
-from .server import Server
+from ..auth import access
+from ..auth.access import Login
+from ..base import account, address, db, files
+from ..base.errors import Exit, Failure, Refused, Unreachable, UsageError
+from ..base.report import Report
+from ..data import new_data, old_data, staging
+from ..membership import discovery
+from ..membership import cluster as clusters
+from ..membership.discovery import CREATING, RESTORING, UNFINISHED, Answer
+from ..node import declared, restored_config, settings
+from ..node import server as servers
+from ..node.server import Server
+from . import major_upgrade, restore
 
 # The other values of UNFINISHED: the founder waits for voters; the data is a clone that run has
 # made, and may make again; the data was there before, and must be kept.
@@ -56,7 +60,7 @@ class Run:
         self.report = report
         if arguments.cluster:
             raise UsageError("a cluster of Debian has its own service", "Use -D, or init and join.")
-        self.node = init.own_address(arguments.host).with_default_port(5432)
+        self.node = settings.parse_host(arguments.host).with_default_port(5432)
         port = self.node.port or 5432
         self.peers = [peer.with_default_port(port) for peer in address.parse_list(arguments.peers)]
         self.allowed = [peer.with_default_port(port) for peer in address.parse_list(arguments.allow)]
@@ -126,7 +130,7 @@ class Run:
                 access.reload(local)
 
     def _ask(self, seconds: float = SECONDS_FOR_ANSWERS) -> list[Answer]:
-        return roll_call.ask(self.node, self.peers, self.options, self.password, seconds)
+        return discovery.ask(self.node, self.peers, self.options, self.password, seconds)
 
     def _wait(self, reason: str) -> None:
         if reason != self._said:
@@ -312,8 +316,8 @@ class Run:
         is_empty, has_backup = self._is_empty(), stage == RESTORING or self._is_new_backup()
         with contextlib.ExitStack() as stack:
             if (is_empty or has_backup and not self.server.is_running()) and not self.report.dry_run:
-                stack.enter_context(roll_call.answering(self.node, self.peers, has_backup))
-                while not roll_call.leads_here(self.node, self.peers, has_backup):
+                stack.enter_context(discovery.answering(self.node, self.peers, has_backup))
+                while not discovery.leads_here(self.node, self.peers, has_backup):
                     self._wait(f"the address {self.node} to lead to this node")
             donors = self._wait_for_peers(stage, has_backup)
         if not donors and has_backup:
@@ -425,5 +429,5 @@ def run(arguments: argparse.Namespace, report: Report) -> Exit:
     signal.signal(signal.SIGHUP, lambda *_: None)
     os.chdir("/")
     node = Run(arguments, report)
-    account.give_up_root()
+    account.drop_privileges()
     return node.run()

@@ -2,23 +2,12 @@
 
 import argparse
 
-from . import cluster as clusters
-from . import other_databases, top
-from .db import Connection, Row
-from .errors import Exit
-from .report import Report, table
-
-
-def problems_of(node: Connection) -> list[Row]:
-    """Empty if the extension is older than 1.3, or the role may not monitor the cluster."""
-    if not node.rows("SELECT 1 WHERE has_table_privilege(to_regclass('quorum.problems'), 'SELECT')"):
-        return []
-    return node.rows("SELECT * FROM quorum.problems ORDER BY node_name, problem")
-
-
-def describe_problem(problem: Row) -> str:
-    about = f" ({problem['detail']})" if problem["detail"] else ""
-    return f"{problem['node_name']} {problem['description']}{about}. {problem['remedy']}"
+from ..base.errors import Exit
+from ..base.report import Report, table
+from ..membership import cluster as clusters
+from ..membership.cluster import describe_problem, problems_of
+from ..node import other_databases
+from . import top
 
 
 def status(arguments: argparse.Namespace, report: Report) -> Exit:

@@ -9,119 +9,32 @@ data node also changes the login rules that the cluster stores.
 """
 
 import argparse
-import contextlib
-import ipaddress
-import os
-import re
-import socket
-import ssl
-import struct
 from pathlib import Path
-from typing import Any, Optional
 
-from . import access, db, files, init, peer_rules, settings, turns
-from . import cluster as clusters
-from . import server as servers
-from .address import Address
-from .errors import Exit, Failure, Refused, UsageError
-from .report import Report
+from ..auth import access, certificates, peer_rules
+from ..base import db, files
+from ..base.errors import Exit, Failure, Refused, UsageError
+from ..base.report import Report
+from ..membership import cluster_lock
+from ..membership import cluster as clusters
+from ..node import settings
+from ..node import server as servers
 
-SSL_REQUEST = struct.pack("!II", 8, 80877103)
 RELOAD_SECONDS = 10
 LOCKS_OUT = "55006"
-
-
-def _client(authority: Optional[str]) -> ssl.SSLContext:
-    """Python's rules for the host name are not libpq's; see _names_host()."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    if authority:
-        context.load_verify_locations(authority)
-    else:
-        context.verify_mode = ssl.CERT_NONE
-    return context
-
-
-def _names_host(certificate: dict[str, Any], host: str) -> bool:
-    """As libpq judges: the common name counts unless an alternative name is of the host's kind."""
-    try:
-        kind, address = "IP Address", ipaddress.ip_address(host)
-    except ValueError:
-        kind, address = "DNS", None
-    alternatives = certificate.get("subjectAltName", ())
-    names = [name for each, name in alternatives if each == "DNS"]
-    if all(each != kind for each, _ in alternatives):
-        names += [name for part in certificate["subject"] for each, name in part if each == "commonName"]
-    host = host.lower()
-    return any(name.lower() in (host, "*." + host.partition(".")[2]) for name in names) or any(
-        each == "IP Address" and ipaddress.ip_address(name.strip()) == address
-        for each, name in alternatives)
-
-
-def check_files(certificate: Path, key: Path, authority: Optional[str], host: Optional[str]) -> bytes:
-    """Returns the certificate.  A server that has ignored a bad one at a reload would not restart."""
-    try:
-        for path in (certificate, key, Path(authority or key)):
-            path.open("rb").close()
-        owner, mode = key.stat().st_uid, key.stat().st_mode
-        if owner not in (0, os.geteuid()) or mode & (0o037 if owner == 0 else 0o077):
-            raise Refused(f'PostgreSQL would reject the owner or the mode of "{key}"',
-                          "Give it to the server's account with mode 0600, or to root with 0640.")
-        first = re.search("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----",
-                          files.read(certificate), re.S)
-        if not first:
-            raise Refused(f'"{certificate}" has no certificate in PEM format')
-        if "ENCRYPTED" not in files.read(key):  # only the server knows a passphrase
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.load_cert_chain(certificate, key)
-            there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
-            ends = [_client(authority).wrap_bio(back, there),
-                    context.wrap_bio(there, back, server_side=True)]
-            for end in ends * 3:
-                with contextlib.suppress(ssl.SSLWantReadError):
-                    end.do_handshake()
-
-            # A certificate that has replaced the old one's file could not be taken back.
-            if host and (verified := ends[0].getpeercert()) and not _names_host(verified, host):
-                raise Refused(f'"{certificate}" does not match host name "{host}"',
-                              "With sslmode=verify-full, the certificate must name this node's host.")
-        return ssl.PEM_cert_to_DER_cert(first[0])
-    except (OSError, ValueError) as error:
-        raise Refused(f'cannot use the certificate "{certificate}": {error}',
-                      "The server's account must be able to read the files, the key must belong to "
-                      "the certificate, and the CA must have issued it.") from None
-
-
-def _served_certificate(node: Address, authority: Optional[str] = None) -> Any:
-    """Decoded if there is a CA to verify it by, and otherwise in binary form."""
-    try:
-        with socket.create_connection((node.host, node.port or 5432), timeout=10) as plain:
-            plain.sendall(SSL_REQUEST)
-            if plain.recv(1) != b"S":
-                return None
-            with _client(authority).wrap_socket(plain) as encrypted:
-                return encrypted.getpeercert(binary_form=not authority)
-    except OSError:
-        return None
-
-
-def serves_name(node: db.Connection, authority: str, host: str) -> bool:
-    """Whether that node's certificate is also valid for this host.  True if that cannot be found out."""
-    certificate = _served_certificate(Address(node.conninfo["host"], int(node.conninfo["port"])), authority)
-    return not certificate or _names_host(certificate, host)
 
 
 class Tls:
     def __init__(self, arguments: argparse.Namespace, report: Report) -> None:
         self.report = report
         options = db.parse_conninfo(arguments.options or "")
-        if not all(name.startswith(init.TLS_OPTIONS) for name in options):
+        if not all(name.startswith(access.TLS_OPTIONS) for name in options):
             raise UsageError("--options takes only libpq's options for encryption, such as sslmode")
         if bool(arguments.cert) != bool(arguments.key):
             raise UsageError("--cert and --key go together")
         if arguments.ca:
             options = {"sslmode": "verify-full", "sslrootcert": str(arguments.ca), **options}
-        if "sslmode" in options and not init.needs_tls(options):
+        if "sslmode" in options and not access.needs_tls(options):
             raise UsageError("sslmode must be require, verify-ca or verify-full")
         self.server = server = servers.find(arguments)
         server.lock()
@@ -132,7 +45,7 @@ class Tls:
         if self.local.value("SELECT to_regproc('quorum.try_link')") is None:
             raise Refused("the extension is older than version 1.3", "Finish the upgrade first.")
         self.conninfo = {**clusters.conninfo_of(self.own), **options}
-        if not init.needs_tls(self.conninfo):
+        if not access.needs_tls(self.conninfo):
             self.conninfo["sslmode"] = "require"
         role = self.conninfo.get("user", "")
         self.roles = (role, access.other_role(role))
@@ -144,14 +57,14 @@ class Tls:
             raise Refused(f"the server's command line sets {', '.join(overridden)}",
                           "Change it where the server is started.")
         authority = self.conninfo.get("sslrootcert", "system")
-        self.certificate = check_files(
+        self.certificate = certificates.check_files(
             server.data / (arguments.cert or server.setting("ssl_cert_file")),
             server.data / (arguments.key or server.setting("ssl_key_file")),
             None if authority == "system" else str(server.data / authority),
             self.conninfo.get("host") if self.conninfo["sslmode"] == "verify-full" else None)
 
     def _serves_certificate(self) -> bool:
-        return bool(_served_certificate(clusters.address_of(self.own)) == self.certificate)
+        return bool(certificates.served_certificate(clusters.address_of(self.own)) == self.certificate)
 
     def _load_certificate(self) -> None:
         def check() -> None:
@@ -163,7 +76,7 @@ class Tls:
             access.reload(self.local)
             clusters.retry(check, RELOAD_SECONDS)
 
-    def _try_logins(self, nodes: turns.Members) -> None:
+    def _try_logins(self, nodes: cluster_lock.Members) -> None:
         for node in nodes.answering.values():
             if why := node.value("SELECT quorum.try_link(%s, %s)", self.name,
                                  db.format_conninfo(self.conninfo)):
@@ -171,7 +84,7 @@ class Tls:
                               "The certificate must name this node's host, and every machine needs "
                               "the files that the options name, under the same path.")
 
-    def _change_certificate(self, nodes: turns.Members) -> None:
+    def _change_certificate(self, nodes: cluster_lock.Members) -> None:
         before = {name: self.server.setting(name) for name in self.wanted}
         try:
             self._load_certificate()
@@ -184,7 +97,7 @@ class Tls:
                 self.local.run("SELECT pg_reload_conf()")
             raise
 
-    def _change_conninfo(self, nodes: turns.Members) -> None:
+    def _change_conninfo(self, nodes: cluster_lock.Members) -> None:
         def check() -> None:
             for node in nodes.answering.values():
                 own, = node.rows("SELECT * FROM quorum.nodes WHERE node_name = %s", self.name)
@@ -228,7 +141,7 @@ class Tls:
                 clusters.retry(lambda: store(name, changed))
 
     def run(self) -> Exit:
-        with turns.take(self.cluster, self.report) as nodes:
+        with cluster_lock.acquire(self.cluster, self.report) as nodes:
             # A node that is down could not be asked, and might be locked out when it returns.
             for name, failure in nodes.silent.items():
                 if name != self.name and clusters.conninfo_of(self.own) != self.conninfo:
@@ -237,7 +150,7 @@ class Tls:
             self._change_conninfo(nodes)
             self._require_in_file()
             plain = [member for member in self.cluster.members() if member["node_name"] != self.name
-                     and not init.needs_tls(clusters.conninfo_of(member))]
+                     and not access.needs_tls(clusters.conninfo_of(member))]
             if all(member["role"] == "witness" for member in plain):
                 self._require_in_stored_rules()
         names = [member["node_name"] for member in plain]

@@ -11,10 +11,10 @@ import time
 from dataclasses import dataclass
 from typing import Any, Optional
 
-from . import cluster
-from .db import Connection
-from .errors import Exit, Failure, UsageError
-from .report import Report, printable
+from ..base.db import Connection
+from ..base.errors import Exit, Failure, UsageError
+from ..base.report import Report, printable
+from ..membership import cluster
 
 # One round trip.  Nothing here waits for the quorum, so it works when nothing else does.
 QUERY = """

@@ -7,11 +7,14 @@ import shutil
 from pathlib import Path
 from typing import Callable, Mapping, Optional
 
-from . import account, cluster, db, files, preflight, settings, staging
-from .db import Connection, Row
-from .errors import Failure, Refused, UsageError
-from .report import Report
-from .server import Server
+from ..base import account, db, files
+from ..base.db import Connection, Row
+from ..base.errors import Failure, Refused, UsageError
+from ..base.report import Report
+from ..membership import cluster
+from ..node import settings
+from ..node.server import Server
+from . import preflight, staging
 
 PROGRESS = re.compile(r"\s*([0-9]+)/([0-9]+) kB")
 INCLUDE = re.compile(r"\s*include(?:_dir)?\b\s*=?\s*(?:'([^']+)'|([^\s#']+))", re.IGNORECASE)

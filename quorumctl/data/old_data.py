@@ -5,12 +5,14 @@ import struct
 from pathlib import Path
 from typing import Optional
 
-from . import check, other_databases, roll_call, staging
-from . import cluster as clusters
-from .db import Connection
-from .errors import Failure
-from .report import Report
-from .server import Server
+from ..base.db import Connection
+from ..base.errors import Failure
+from ..base.report import Report
+from ..membership import discovery
+from ..membership import cluster as clusters
+from ..node import other_databases
+from ..node.server import Server
+from . import staging
 
 PG_DATABASE, FIRST_NORMAL_OID, NAME_BYTES = 1262, 16384, 64
 
@@ -45,15 +47,15 @@ def _databases(server: Server, local: Connection, replicated: Optional[str]) -> 
 
 
 def lineage(local: Connection) -> tuple[int, ...]:
-    """As roll_call.lineage_of(), but also if the journal is damaged."""
-    for found in (roll_call.lineage_of(local), *local.run("SELECT cluster_id, branch FROM quorum.lineage")):
+    """As discovery.lineage_of(), but also if the journal is damaged."""
+    for found in (discovery.lineage_of(local), *local.run("SELECT cluster_id, branch FROM quorum.lineage")):
         if None not in found:
             return found
     raise Failure("this node does not know which cluster its data is from")
 
 
 def _in_open_database(local: Connection, keeps_unlogged_rows: bool) -> list[str]:
-    if not check.has_extension(local):  # the node has stopped just after it created this database
+    if not clusters.has_extension(local):  # the node has stopped just after it created this database
         return ["tables"] if local.value(other_databases.OWN_TABLES) else []
     return [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows)]
 
@@ -120,7 +122,7 @@ def _read_files(data: Path, replicated: Optional[str]) -> list[str]:
     return lines + [f"replication slot {slot.name}" for slot in sorted(data.glob("pg_replslot/*"))]
 
 
-def name_losses(server: Server, replicated: Optional[str], report: Report) -> None:
+def report_losses(server: Server, replicated: Optional[str], report: Report) -> None:
     """"replicated" is the database that the cluster has too, if this server is a member of it."""
     try:
         lines, advice = _ask_server(server, replicated), []

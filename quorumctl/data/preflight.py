@@ -9,10 +9,12 @@ from collections import Counter
 from pathlib import Path
 from typing import Iterable, Mapping, Optional
 
-from . import account, cluster, files, settings
-from .db import Connection
-from .errors import Failure, Refused, UsageError
-from .server import Server
+from ..base import account, files
+from ..base.db import Connection
+from ..base.errors import Failure, Refused, UsageError
+from ..membership import cluster
+from ..node import settings
+from ..node.server import Server
 
 # A copy grows while it is made.  Beside this share of its size, it needs room for the donor's WAL.
 GROWTH = 0.1

@@ -24,7 +24,7 @@ import shutil
 from pathlib import Path
 from typing import Any, Iterable, Optional
 
-from . import files
+from ..base import files
 
 NEW, READY, MARK = "quorumctl.new", "quorumctl.ready", "quorumctl.joining"
 KEEP, OLD = "quorumctl.keep", "quorumctl.old"

@@ -5,16 +5,17 @@ import re
 import time
 from typing import Any, Optional
 
-from . import cluster as clusters
-from . import db, voters
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Failure, Refused
-from .report import Report
+from ..base import db
+from ..base.db import Connection, Row
+from ..base.errors import Failure, Refused
+from ..base.report import Report
+from ..membership import voters
+from ..membership import cluster as clusters
+from ..membership.cluster import Cluster
 from .undo import Undo
 
 POLL_SECONDS = 0.1
-STREAMING_PATIENCE_SECONDS = 30
+STREAMING_TIMEOUT_SECONDS = 30
 TABLES_NAMED = 10
 
 # Links between nodes appear in pg_stat_replication too, but never stream.
@@ -149,7 +150,7 @@ def _restore_names(cluster: Cluster, member: Row, name: str, statement: str, rep
 
     report.step(f"restore synchronous_standby_names on {member['node_name']}")
     try:
-        clusters.retry(restore, STREAMING_PATIENCE_SECONDS)
+        clusters.retry(restore, STREAMING_TIMEOUT_SECONDS)
     except Failure as failure:
         report.warn(f"commits on {member['node_name']} no longer wait for a synchronous standby: {failure}\n"
                     f"Once the standby streams, run there: {statement}; SELECT pg_reload_conf();")
@@ -182,7 +183,7 @@ def find_slot(cluster: Cluster, local: Connection, report: Report) -> Optional[d
             raise _not_replaying()
         return found
 
-    found = clusters.retry(find, STREAMING_PATIENCE_SECONDS)
+    found = clusters.retry(find, STREAMING_TIMEOUT_SECONDS)
     if len(found) != 1:
         warn_of_slot(slot, report)
         return None
@@ -220,7 +221,7 @@ def _primary_position(cluster: Cluster, local: Connection) -> Optional[str]:
 
 def _catch_up(cluster: Cluster, local: Connection, report: Report) -> None:
     """Replays what the primary has written until now.  The cluster holds its log from there on."""
-    deadline = time.monotonic() + STREAMING_PATIENCE_SECONDS
+    deadline = time.monotonic() + STREAMING_TIMEOUT_SECONDS
     target, replayed = None, None
     while True:
         target = target or _primary_position(cluster, local)
@@ -231,7 +232,7 @@ def _catch_up(cluster: Cluster, local: Connection, report: Report) -> None:
                 return
             report.progress(f"{behind // 2**20} MB of WAL to replay")
         if position != replayed:
-            replayed, deadline = position, time.monotonic() + STREAMING_PATIENCE_SECONDS
+            replayed, deadline = position, time.monotonic() + STREAMING_TIMEOUT_SECONDS
         elif time.monotonic() > deadline:
             raise _not_replaying()
         time.sleep(POLL_SECONDS)

@@ -12,11 +12,13 @@ import shutil
 from pathlib import Path
 from typing import Callable, Optional
 
-from . import check, files, identifier, staging
-from .db import Connection
-from .errors import Failure, Refused, Unreachable, UsageError
-from .report import Report
-from .server import Server
+from ..base import files
+from ..base.db import Connection
+from ..base.errors import Failure, Refused, Unreachable, UsageError
+from ..base.report import Report
+from ..membership import cluster as clusters
+from ..node.server import Server
+from . import identifier, staging
 
 # Insufficient resources, and exceeded limits.  Their exit code is not that of a refusal.
 OTHER_REFUSALS = ("53", "54")
@@ -97,7 +99,7 @@ class Undo:
     def note_extension_and_roles(self, node: Connection, peer_role: str) -> None:
         """Before they are created.  Those that exist already are going to stay."""
         query = "SELECT rolname FROM pg_roles WHERE rolname ^@ 'quorum_' OR rolname = %s"
-        database, had_extension, roles = node.database, check.has_extension(node), node.run(query, peer_role)
+        database, had_extension, roles = node.database, clusters.has_extension(node), node.run(query, peer_role)
 
         def drop() -> None:
             with self._server.connect(database) as local:
@@ -112,7 +114,7 @@ class Undo:
 
         self.add(drop)
 
-    def give_up(self, reason: str) -> None:
+    def mark_irreversible(self, reason: str) -> None:
         """After a step that cannot be undone, the old configuration would no longer fit."""
         self._obstacle = self._obstacle or reason
 

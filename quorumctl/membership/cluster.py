@@ -5,13 +5,14 @@ import os
 import time
 from typing import Callable, Optional, TypeVar
 
-from . import db, server
-from .address import Address
-from .db import Connection, Conninfo, Row
-from .errors import Failure, Refused, Unreachable, UsageError
-from .report import Report
+from ..base import db
+from ..base.address import Address
+from ..base.db import Connection, Conninfo, Row
+from ..base.errors import Failure, Refused, Unreachable, UsageError
+from ..base.report import Report
+from ..node import server
 
-PATIENCE_SECONDS = 30
+TIMEOUT_SECONDS = 30
 RETRY_SECONDS = 0.2
 
 # A condition on pg_database.  The server labels the databases of a replicated instance.
@@ -21,7 +22,7 @@ HAS_CLUSTERS_LABEL = ("oid IN (SELECT objoid FROM pg_shseclabel WHERE provider =
 T = TypeVar("T")
 
 
-def retry(attempt: Callable[[], T], seconds: float = PATIENCE_SECONDS) -> T:
+def retry(attempt: Callable[[], T], seconds: float = TIMEOUT_SECONDS) -> T:
     """Repeats an idempotent action for as long as an election or a reconnection may take."""
     deadline = time.monotonic() + seconds
     while True:
@@ -42,6 +43,14 @@ def address_of(member: Row) -> Address:
     return Address(conninfo.get("host") or conninfo["hostaddr"], int(conninfo.get("port", 5432)))
 
 
+def library_is_loaded(local: Connection) -> bool:
+    return local.setting("quorum.database") == local.database
+
+
+def has_extension(local: Connection) -> bool:
+    return bool(local.value("SELECT true FROM pg_extension WHERE extname = 'pg_quorum'"))
+
+
 def status_of(connection: Connection) -> Row:
     if connection.value("SELECT to_regclass('quorum.status')") is None:
         raise Refused(f'database "{connection.database}" of {connection.label} does not have the '
@@ -53,6 +62,18 @@ def check_quorum(local: Connection) -> None:
     status = status_of(local)
     if not status["has_quorum"] or not local.value("SELECT quorum.is_ready()"):
         raise Failure("this node has no quorum", status["last_error"] or "")
+
+
+def problems_of(node: Connection) -> list[Row]:
+    """Empty if the extension is older than 1.3, or the role may not monitor the cluster."""
+    if not node.rows("SELECT 1 WHERE has_table_privilege(to_regclass('quorum.problems'), 'SELECT')"):
+        return []
+    return node.rows("SELECT * FROM quorum.problems ORDER BY node_name, problem")
+
+
+def describe_problem(problem: Row) -> str:
+    about = f" ({problem['detail']})" if problem["detail"] else ""
+    return f"{problem['node_name']} {problem['description']}{about}. {problem['remedy']}"
 
 
 def can_store_config(node: Connection) -> bool:

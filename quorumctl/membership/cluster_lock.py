@@ -1,6 +1,6 @@
 """Lets one machine at a time act, when a command runs on all of them at once.
 
-The turn is an advisory lock on every member that answers.  It needs no quorum, outlives the restart
+The lock is an advisory lock on every member that answers.  It needs no quorum, outlives the restart
 of one server, and ends with the process that holds it.  Two processes that each reach a majority
 of the voters have a server in common, so they cannot both have it.
 """
@@ -10,12 +10,12 @@ import random
 import time
 from typing import Iterator, NamedTuple
 
+from ..base.db import Connection
+from ..base.errors import Failure, Unreachable
+from ..base.report import Report
 from .cluster import Cluster
-from .db import Connection
-from .errors import Failure, Unreachable
-from .report import Report
 
-TURN_LOCK = int.from_bytes(b"quorturn", "big")
+LOCK_KEY = int.from_bytes(b"quorturn", "big")
 RETRY_SECONDS = 1.0
 
 
@@ -25,15 +25,15 @@ class Members(NamedTuple):
 
 
 @contextlib.contextmanager
-def take(cluster: Cluster, report: Report) -> Iterator[Members]:
-    """Waits for the turn, except in a dry run, and yields a connection to each member."""
+def acquire(cluster: Cluster, report: Report) -> Iterator[Members]:
+    """Waits for the lock, except in a dry run, and yields a connection to each member."""
     while True:
         with contextlib.ExitStack() as connections:
             members = Members({}, {})
             for member in cluster.members():  # in the same order on all machines
                 try:
                     node = connections.enter_context(cluster.connect(member))
-                    if not report.dry_run and not node.value("SELECT pg_try_advisory_lock(%s)", TURN_LOCK):
+                    if not report.dry_run and not node.value("SELECT pg_try_advisory_lock(%s)", LOCK_KEY):
                         break
                     members.answering[member["node_name"]] = node
                 except Unreachable as failure:
@@ -42,8 +42,8 @@ def take(cluster: Cluster, report: Report) -> Iterator[Members]:
                 yield members
                 return
         report.progress("waiting for quorumctl on another machine")
-        pause()
+        back_off()
 
 
-def pause() -> None:
+def back_off() -> None:
     time.sleep(RETRY_SECONDS * random.uniform(0.5, 1.5))

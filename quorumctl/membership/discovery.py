@@ -15,11 +15,13 @@ import time
 from dataclasses import dataclass, field
 from typing import Iterator
 
-from . import access, check, declared, other_clusters, settings
+from ..auth import access
+from ..base.address import Address
+from ..base.db import Connection, Conninfo
+from ..base.errors import Failure, Unreachable
+from ..node import declared, settings
+from . import other_clusters
 from . import cluster as clusters
-from .address import Address
-from .db import Connection, Conninfo
-from .errors import Failure, Unreachable
 
 TIMEOUT_SECONDS = 3
 MAX_PACKET_BYTES = 10000
@@ -120,7 +122,7 @@ def _greeting(peer: Address) -> str:
 
 
 def _describe(peer: Address, node: Connection, via: Conninfo) -> Answer:
-    if (not check.has_extension(node) or not check.library_is_loaded(node)
+    if (not clusters.has_extension(node) or not clusters.library_is_loaded(node)
             or node.value("SELECT current_setting(%s, true)", UNFINISHED) in (CREATING, RESTORING)):
         return Answer(peer, "is being set up")
     if not node.value("SELECT quorum.is_ready()") or clusters.status_of(node)["role"] == "witness":

@@ -6,11 +6,11 @@ then does no harm until the leader fails.
 
 from typing import Optional
 
+from ..base.db import Connection, Row
+from ..base.errors import Failure, Unreachable
+from ..base.report import Report
 from . import cluster as clusters
 from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Failure, Unreachable
-from .report import Report
 
 # For this long after a start, a voter that refuses the links may only have an old address of this node.
 SECONDS_FOR_NAME_SERVERS = 60

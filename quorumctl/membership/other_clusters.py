@@ -4,13 +4,14 @@ import contextlib
 import secrets
 from typing import Iterator, Optional
 
-from . import access, check, db
+from ..auth import access
+from ..base import db
+from ..base.address import Address
+from ..base.db import Connection, Conninfo, Row
+from ..base.errors import Failure, Refused, Unreachable
+from ..base.report import Report
+from ..node.server import Server
 from . import cluster as clusters
-from .address import Address
-from .db import Connection, Conninfo, Row
-from .errors import Failure, Refused, Unreachable
-from .report import Report
-from .server import Server
 
 # A member adds this to the error for a wrong password; see src/api/cluster/member_notice.c.
 PROBE_NAME = "quorumctl probe"
@@ -33,7 +34,7 @@ def _is_member(server: Server, conninfo: Conninfo, peer: Address,
                 or secrets.token_urlsafe(24))
     try:
         with _connect(server, {**conninfo, "password": password}, peer) as node:
-            if not check.has_extension(node) or not check.library_is_loaded(node):
+            if not clusters.has_extension(node) or not clusters.library_is_loaded(node):
                 return False
             status = clusters.status_of(node)
             return status["node_name"] is not None and status["role"] != "removed"

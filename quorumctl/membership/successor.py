@@ -4,14 +4,14 @@ import contextlib
 import time
 from typing import NamedTuple, Optional
 
-from . import client_rules, independent
+from ..auth import client_rules
+from ..auth.client_rules import Rule
+from ..base.db import Row
+from ..base.errors import Failure
+from ..base.report import Report
+from ..node import independent
 from . import cluster as clusters
-from .client_rules import Rule
-from .cluster import Cluster
-from .db import Row
-from .errors import Failure
-from .report import Report
-from .status import problems_of
+from .cluster import Cluster, problems_of
 
 # A node writes a stored rule within a few seconds of the change, or of its join.
 STORED_RULES_SECONDS = 10

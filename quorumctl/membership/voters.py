@@ -9,18 +9,17 @@ import re
 import time
 from typing import Optional
 
-from . import cluster as clusters
+from ..base.db import Connection, Row
+from ..base.errors import Refused, Unreachable
+from ..base.report import Report
 from . import links
-from .cluster import Cluster
-from .db import Connection, Row
-from .errors import Refused, Unreachable
-from .report import Report
-from .status import describe_problem, problems_of
+from . import cluster as clusters
+from .cluster import Cluster, describe_problem, problems_of
 
 # Tells a learner that waits for a second one from a read replica, or from one whose join has failed.
 WANTS_VOTE = "quorumctl.wants_vote"
 
-READY_PATIENCE_SECONDS = 120
+READY_TIMEOUT_SECONDS = 120
 
 
 def majority(voters: int) -> int:
@@ -56,7 +55,7 @@ def waiting_learners(cluster: Cluster, members: list[Row], report: Report) -> li
 def promote(cluster: Cluster, names: list[str], report: Report) -> None:
     if not report.step(f"make {' and '.join(names)} {'voters' if names[1:] else 'a voter'}"):
         return
-    deadline = time.monotonic() + READY_PATIENCE_SECONDS
+    deadline = time.monotonic() + READY_TIMEOUT_SECONDS
     while True:
         try:
             cluster.on_leader(lambda leader: leader.run(
@@ -94,13 +93,13 @@ def warn_of_problems(cluster: Cluster, members: list[Row], name: str, report: Re
     """Names the new node's problems.  Returns whether it or a voter cannot serve or link again."""
     voters = [member["node_name"] for member in members if member["is_voter"]]
     problems = [problem for problem in cluster.on_leader(problems_of)
-                if problem["node_name"] == name or problem["node_name"] in voters and _is_grave(problem)]
+                if problem["node_name"] == name or problem["node_name"] in voters and _is_severe(problem)]
     for problem in problems:
         report.warn(describe_problem(problem))
     report.result.update(problems=problems)
-    return any(map(_is_grave, problems))
+    return any(map(_is_severe, problems))
 
 
-def _is_grave(problem: Row) -> bool:
+def _is_severe(problem: Row) -> bool:
     # Not cannot_relink: the report of a login rule that was just corrected lasts for some seconds.
     return bool(problem["cannot_serve"]) or problem["problem"] in ("cannot_write", "credential_expired")

@@ -6,8 +6,10 @@ What an earlier start has written, and the command line no longer has, is remove
 from pathlib import Path
 from typing import Callable, Mapping
 
-from . import files, peer_rules, settings
-from .report import Report
+from ..auth import peer_rules
+from ..base import files
+from ..base.report import Report
+from . import settings
 from .server import Server
 
 NAMES = "quorumctl.declared_settings"

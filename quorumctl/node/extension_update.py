@@ -6,11 +6,10 @@ release for good.  Until then, the operator can still put it back on any node.
 
 import re
 
-from . import check
-from . import cluster as clusters
-from .db import Connection
-from .errors import Failure
-from .report import Report
+from ..base.db import Connection
+from ..base.errors import Failure
+from ..base.report import Report
+from ..membership import cluster as clusters
 from .server import Server
 
 # Sessions that need the same lock queue up while the update waits for it.
@@ -42,7 +41,7 @@ def _is_safe(local: Connection, version: str) -> bool:
 
 
 def _update(local: Connection, report: Report) -> bool:
-    if not check.has_extension(local) or not check.library_is_loaded(local):
+    if not clusters.has_extension(local) or not clusters.library_is_loaded(local):
         return True
     installed, available = local.run("SELECT installed_version, default_version FROM pg_available_extensions"
                                      " WHERE name = 'pg_quorum'")[0]

@@ -8,10 +8,13 @@ import os
 from pathlib import Path
 from typing import Optional
 
-from . import access, account, files, independent, preflight
-from .db import Connection
-from .errors import Failure
-from .report import Report
+from ..auth import access
+from ..base import account, files
+from ..base.db import Connection
+from ..base.errors import Failure
+from ..base.report import Report
+from ..data import preflight
+from . import independent
 from .server import DebianServer, Server
 
 SETTING = "quorum.resync_by_clone"

@@ -6,12 +6,13 @@ of such a server, and gives it no other settings than those of pg_quorum.
 
 import re
 
-from . import check, new_data, settings
-from . import cluster as clusters
-from .address import Address
-from .db import Connection
-from .errors import Failure, Refused
-from .report import Report
+from ..base.address import Address
+from ..base.db import Connection
+from ..base.errors import Failure, Refused
+from ..base.report import Report
+from ..data import new_data
+from ..membership import cluster as clusters
+from . import settings, suitability
 from .server import Server
 
 SETTING = "quorum.independent"
@@ -59,7 +60,7 @@ def _plain_locale(name: object) -> str:
 def check_server(server: Server, donor: Connection, report: Report) -> None:
     """The server is in use, so it should not be restarted only to be refused."""
     with server.connect("postgres") as local:
-        if check.show(check.server_findings(local), report):
+        if suitability.show(suitability.server_findings(local), report):
             raise Refused("this server cannot become a node")
         if not local.databases("datname = %s", donor.database):
             return
@@ -78,5 +79,5 @@ def wanted_settings(server: Server, donor: Connection, node: Address, report: Re
     if not server.is_running():  # an interrupted run has decided on the limits
         return {name: value for name, value in wanted.items() if name not in settings.MINIMUM}
     with server.connect("postgres") as local:
-        settings.spare_standbys(server, local, wanted, report)
+        settings.protect_standbys(server, local, wanted, report)
     return wanted

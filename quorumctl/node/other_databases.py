@@ -7,13 +7,13 @@ them read-only, which target_session_attrs=read-write respects.
 
 from typing import Optional
 
-from . import cluster as clusters
-from . import files
-from .db import Connection
-from .errors import Failure
-from .report import Report
+from ..base import files
+from ..base.db import Connection
+from ..base.errors import Failure
+from ..base.report import Report
+from ..data.undo import Undo
+from ..membership import cluster as clusters
 from .server import Server
-from .undo import Undo
 
 READ_ONLY = "default_transaction_read_only"
 

@@ -13,10 +13,14 @@ import socket
 from pathlib import Path
 from typing import Mapping
 
-from . import account, db, files, identifier, init, loopback, new_data, peer_rules, preflight, settings, tls, voters
-from .address import Address
-from .errors import Failure, Refused, UsageError
-from .report import Report
+from ..auth import access, certificates, peer_rules
+from ..base import account, db, files, loopback
+from ..base.address import Address
+from ..base.errors import Failure, Refused, UsageError
+from ..base.report import Report
+from ..data import identifier, new_data, preflight
+from ..membership import voters
+from . import settings
 from .server import Server
 
 CRON_JOBS = "cron.max_running_jobs"
@@ -187,16 +191,16 @@ def end_isolation(server: Server, earlier: list[str], is_staging: bool, override
 def link_options(arguments: argparse.Namespace) -> db.Conninfo:
     """The old connection strings were in the journal, which a backup lacks."""
     options = db.parse_conninfo(arguments.tls or "")
-    if not all(name.startswith(init.TLS_OPTIONS) for name in options):
+    if not all(name.startswith(access.TLS_OPTIONS) for name in options):
         raise UsageError("--tls takes only libpq's options for encryption, such as sslmode")
     return {**({"sslmode": "verify-full", "sslrootcert": str(arguments.ca)} if arguments.ca else {}), **options}
 
 
 def _check_files(server: Server, certificate: object, key: object, node: Address, options: db.Conninfo) -> None:
     authority = options.get("sslrootcert", "system")
-    tls.check_files(server.data / str(certificate), server.data / str(key),
-                    None if authority == "system" else str(server.data / authority),
-                    node.host if options.get("sslmode") == "verify-full" else None)
+    certificates.check_files(server.data / str(certificate), server.data / str(key),
+                             None if authority == "system" else str(server.data / authority),
+                             node.host if options.get("sslmode") == "verify-full" else None)
 
 
 def check_certificate(server: Server, arguments: argparse.Namespace, node: Address, options: db.Conninfo) -> None:

@@ -13,13 +13,13 @@ import time
 from pathlib import Path
 from typing import Iterable, Optional
 
-from . import account, files
-from .account import Account
-from .db import Connection
-from .errors import Failure, Refused, Unreachable, UsageError
+from ..base import account, files
+from ..base.account import Account
+from ..base.db import Connection
+from ..base.errors import Failure, Refused, Unreachable, UsageError
 
 POLL_SECONDS = 0.05
-LOCK_PATIENCE_SECONDS = 10
+LOCK_TIMEOUT_SECONDS = 10
 ADVISORY_LOCK = int.from_bytes(b"quorumct", "big")
 PG_CTL_WAIT = ("--silent", "--wait", "--timeout=86400")
 
@@ -190,7 +190,7 @@ class Server:
         if self.data not in _lock_descriptors:
             _lock_descriptors[self.data] = os.open(self.data, os.O_RDONLY)
         self.lock_descriptor = _lock_descriptors[self.data]
-        deadline = time.monotonic() + LOCK_PATIENCE_SECONDS
+        deadline = time.monotonic() + LOCK_TIMEOUT_SECONDS
         while True:
             try:
                 fcntl.flock(self.lock_descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -2,10 +2,12 @@
 
 from typing import NamedTuple
 
-from . import access, preflight, settings
-from .db import Connection
-from .errors import Failure, Unreachable, UsageError
-from .report import Report
+from ..auth import access
+from ..base.db import Connection
+from ..base.errors import Failure, Unreachable, UsageError
+from ..base.report import Report
+from ..data import preflight
+from . import settings
 from .server import Server
 
 # These describe a session, or whether the node is the writer at present.

@@ -5,11 +5,11 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Iterable, Mapping, Optional
 
-from . import files
-from .address import Address
-from .db import Connection
-from .errors import Refused, UsageError
-from .report import Report
+from ..base import files
+from ..base.address import Address
+from ..base.db import Connection
+from ..base.errors import Refused, UsageError
+from ..base.report import Report
 from .server import Server
 
 Settings = dict[str, str]
@@ -38,7 +38,7 @@ FOR_NEW_CLUSTERS = {"quorum.report_recovery": "on"}
 
 # The patterns of each kind of setting that belongs to the machine.
 PER_NODE, TUNING, OVERRIDABLE = (
-    re.findall(kind + r'\("(.+?)"\)', Path(__file__).with_name("machine_settings.def").read_text())
+    re.findall(kind + r'\("(.+?)"\)', Path(__file__).parent.with_name("machine_settings.def").read_text())
     for kind in ("PER_NODE", "TUNING", "OVERRIDABLE"))
 
 # With a line of this name, a node keeps its value when the cluster stores another default (config_files.c).
@@ -71,6 +71,13 @@ def parse_overrides(texts: list[str]) -> Settings:
     for name, value in overrides.items():
         files.setting_line(name, value)  # refuses it before the first step
     return overrides
+
+
+def parse_host(text: str) -> Address:
+    node = Address.parse(text)
+    if node.is_network or node.host in WILDCARDS:
+        raise UsageError("--host takes the address at which the other nodes reach this one")
+    return node
 
 
 def split(value: str) -> list[str]:
@@ -149,7 +156,7 @@ def for_node(server: Server, database: str, node: Address, libraries: Iterable[s
     return wanted
 
 
-def spare_standbys(server: Server, local: Connection, wanted: Settings, report: Report) -> None:
+def protect_standbys(server: Server, local: Connection, wanted: Settings, report: Report) -> None:
     """A hot standby stops replaying when its primary has higher limits than it has."""
     if local.setting("synchronous_standby_names") or local.value(
             "SELECT true FROM pg_stat_replication UNION SELECT true FROM pg_replication_slots"

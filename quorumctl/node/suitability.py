@@ -1,25 +1,14 @@
-"""check: what would stand in the way of adoption, and what would stay local.  Changes nothing."""
+"""Whether a server and its database can be adopted: the findings that check, init and join report."""
 
-import argparse
-
-from . import server as servers
-from .db import Connection, Row
-from .errors import Exit, Refused
-from .report import Report
+from ..base.db import Connection, Row
+from ..base.errors import Refused
+from ..base.report import Report
 
 SEVERITIES = ("error", "warning", "local")
 
 
 def _finding(severity: str, subject: str, problem: str, remedy: str) -> Row:
     return {"severity": severity, "object": subject, "problem": problem, "remedy": remedy}
-
-
-def library_is_loaded(local: Connection) -> bool:
-    return local.setting("quorum.database") == local.database
-
-
-def has_extension(local: Connection) -> bool:
-    return bool(local.value("SELECT true FROM pg_extension WHERE extname = 'pg_quorum'"))
 
 
 def server_findings(local: Connection) -> list[Row]:
@@ -66,19 +55,3 @@ def show(findings: list[Row], report: Report) -> bool:
         if finding["remedy"]:
             report.say(f"    {finding['remedy']}")
     return any(finding["severity"] == "error" for finding in findings)
-
-
-def check(arguments: argparse.Namespace, report: Report) -> Exit:
-    with servers.find(arguments).connect(arguments.dbname) as local:
-        findings = server_findings(local)
-        is_complete = library_is_loaded(local)
-        if is_complete and not local.value("SELECT pg_is_in_recovery()"):
-            findings += database_findings(local)
-    if show(findings, report):
-        return Exit.REFUSED
-    if not is_complete:
-        report.say("The server is suitable. Its tables can be checked once pg_quorum is loaded;",
-                   '"quorumctl init" does that before it replicates anything.')
-        return Exit.RESTART_NEEDED
-    report.say("Nothing stands in the way of adoption.")
-    return Exit.OK

@@ -18,7 +18,7 @@
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 
-/* quorumctl/other_clusters.py has the same two texts. */
+/* quorumctl/membership/other_clusters.py has the same two texts. */
 #define PROBE_NAME "quorumctl probe"
 #define MEMBER_NOTICE "This server is a member of a pg_quorum cluster."
 

@@ -19,7 +19,7 @@
 #include "base/util/file_bytes.h"
 
 #define DIRECTORY "pg_quorum"
-#define PATH DIRECTORY "/pgsql_tmp_former_member"	/* quorumctl/leave.py has this name too */
+#define PATH DIRECTORY "/pgsql_tmp_former_member"	/* quorumctl/commands/leave.py has this name too */
 #define VERSION 1
 #define HEADER_WORDS 3
 #define WORD_BYTES 4

@@ -37,7 +37,7 @@
 #include "base/util/file_bytes.h"
 
 #define IDENTITY_PATH QUORUM_DIRECTORY "/identity"
-#define JOIN_MARK_PATH "quorumctl.joining"	/* see quorumctl/staging.py */
+#define JOIN_MARK_PATH "quorumctl.joining"	/* see quorumctl/data/staging.py */
 #define IDENTITY_TEMPORARY_PATH QUORUM_DIRECTORY "/identity.tmp"
 #define IDENTITY_FIRST_LINE "pg_quorum identity 1"
 #define IDENTITY_MAX_BYTES (1024 * 1024)

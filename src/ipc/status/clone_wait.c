@@ -21,7 +21,7 @@
 
 #define REFUSAL_PATH QUORUM_DIRECTORY "/clone_refusal"
 
-/* quorumctl/heal.py knows the second text. */
+/* quorumctl/commands/heal.py knows the second text. */
 static const char *const cause_texts[] = {
 	[CLONE_FOR_COMPACTED_LOG] = "the log that it needs is no longer kept",
 	[CLONE_FOR_FAILING_ENTRY] = "a log entry keeps failing",

@@ -12,7 +12,7 @@
 #include "ipc/status/node_problems.h"
 #include "replica/health/archive_check.h"
 
-/* It holds a node's name, so that it means nothing in a clone.  See quorumctl/settings.py. */
+/* It holds a node's name, so that it means nothing in a clone.  See quorumctl/node/settings.py. */
 #define STOPPED_SETTING "quorumctl.archiving_stopped"
 
 static const char *

@@ -61,7 +61,7 @@
 #define MOST_DOUBLINGS 6		/* of quorum.resync_after, between failed attempts */
 #define SECONDS_BETWEEN_RESYNCS (24 * 60 * 60)
 
-/* An empty file.  Its modification time is that of the last automatic resync.  quorumctl/heal.py keeps it. */
+/* An empty file.  Its modification time is that of the last automatic resync.  quorumctl/commands/heal.py keeps it. */
 #define LAST_RESYNC_PATH QUORUM_DIRECTORY "/last_resync"
 
 /* Without the rows that are here, and then without the definitions. */

@@ -175,7 +175,7 @@ ddl_is_login_of_peers(const char *role)
 }
 
 /*
- * "quorumctl run" has created this server in place of a clone (quorumctl/major_upgrade.py).  Its
+ * "quorumctl run" has created this server in place of a clone (quorumctl/commands/major_upgrade.py).  Its
  * superuser has no password of its own, and clients expect the cluster's.
  */
 static bool

@@ -21,7 +21,9 @@ sub update
 	my ($node) = @_;
 	return $node->run_or_die('/usr/bin/python3', '-B', '-c', <<'PYTHON', $node->{data});
 import sys
-from quorumctl import cli, extension_update, report, server
+from quorumctl import cli
+from quorumctl.base import report
+from quorumctl.node import extension_update, server
 node = server.find(cli.create_parser().parse_args(["status", "-D", sys.argv[1]]))
 print(extension_update.update_if_due(node, report.Report(False, False)))
 PYTHON

@@ -55,7 +55,7 @@ my @init = ('init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restar
 
 	my $warnings = $n1->run_or_die('/usr/bin/python3', '-B', '-c', <<'PYTHON', $n1->{home}, $n1->port);
 import sys
-from quorumctl.db import Connection
+from quorumctl.base.db import Connection
 local = Connection({"host": sys.argv[1], "port": sys.argv[2], "dbname": "app"}, "n1")
 local.run("DO $$BEGIN RAISE NOTICE 'a notice'; RAISE WARNING 'a warning'; END$$")
 print(local.take_warnings())
@@ -150,7 +150,7 @@ SKIP:
 # ---- A step that reports no progress itself.
 like($n1->run('/usr/bin/python3', '-B', '-c', <<'PYTHON')->{out}, qr/^\d+ s: start the server$/m, 'a long step shows its time');
 import io, sys, time
-from quorumctl import report
+from quorumctl.base import report
 report.SECONDS_BETWEEN_PROGRESS_LINES = 0
 sys.stderr = io.StringIO()
 report.Report(as_json=True, dry_run=False).step("start the server")

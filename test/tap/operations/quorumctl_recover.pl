@@ -19,7 +19,8 @@ sub wait_for_loss
 
 # A former leader may have a longer log, whose end the next leader has replaced.
 is(Machine->new('operator')->run_or_die('/usr/bin/python3', '-B', '-c', <<'PYTHON'), "b\nno survivor is ahead of all others", 'the choice of a survivor');
-from quorumctl import errors, recover
+from quorumctl.base import errors
+from quorumctl.commands import recover
 def choose(**logs):
     return recover.most_advanced([recover.Survivor(name, None, {"chosen_index": chosen, "last_error": None}, {"accepted_index": accepted}, True)
                                   for name, (chosen, accepted) in logs.items()]).name
@@ -33,10 +34,12 @@ PYTHON
 my $empty = Machine->new('empty');
 is($empty->run_or_die('/usr/bin/python3', '-B', '-c', <<'PYTHON', $empty->port), "False\nTrue", 'a run that waits for data is no running node, unlike a silent listener');
 import socket, sys
-from quorumctl import address, recover, roll_call
+from quorumctl.base import address
+from quorumctl.commands import recover
+from quorumctl.membership import discovery
 node = address.Address("127.0.0.1", int(sys.argv[1]))
 member = {"conninfo": f"host={node.host} port={node.port}"}
-with roll_call.answering(node, [node]):
+with discovery.answering(node, [node]):
     print(recover.may_be_running(member))
 with socket.create_server((node.host, node.port)):
     print(recover.may_be_running(member))

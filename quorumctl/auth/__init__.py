@@ -1,0 +1,1 @@
+"""How peers and clients log in: roles, passwords, pg_hba.conf and certificates."""

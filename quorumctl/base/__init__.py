@@ -1,0 +1,1 @@
+"""Errors, output, files, addresses, accounts and connections.  Imports no other folder."""

@@ -1,0 +1,1 @@
+"""Creating, examining and replacing the contents of a data directory."""

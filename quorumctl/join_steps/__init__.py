@@ -1,0 +1,1 @@
+"""The parts of class Join; commands/join.py puts them in order."""

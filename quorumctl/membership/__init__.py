@@ -1,0 +1,1 @@
+"""The cluster, and its other members."""
