@@ -33,16 +33,14 @@ from ..base.report import Report
 from ..data import new_data, old_data, staging
 from ..membership import discovery
 from ..membership import cluster as clusters
-from ..membership.discovery import CREATING, RESTORING, UNFINISHED, Answer
+from ..membership.discovery import CLONING, CREATING, RESTORING, UNFINISHED, Answer
 from ..node import declared, restored_config, settings
 from ..node import server as servers
 from ..node.server import Server
 from . import major_upgrade, restore
 
-# The other values of UNFINISHED: the founder waits for voters; the data is a clone that run has
-# made, and may make again; the data was there before, and must be kept.
-# src/schema/roles/ddl_roles.c knows CLONING too.
-FORMING, CLONING, JOINING = "form", "clone", "join"
+# The other values of UNFINISHED: the founder waits for voters; the data was there before, and must be kept.
+FORMING, JOINING = "form", "join"
 
 # In the environment of a server, it says that a killed run has left that server behind.
 SET_UP_VARIABLE = "QUORUMCTL_SET_UP"
@@ -198,6 +196,18 @@ class Run:
         return [f"--dbname={self.arguments.dbname}", f"--peers={','.join(map(str, peers))}",
                 f"--tls={self.arguments.tls or ''}"]
 
+    def _refuse_former_member(self) -> None:
+        """init would refuse it too, but as an error of the cluster, which run retries."""
+        with self.server.connect(self.arguments.dbname) as local:
+            has_remains = clusters.has_extension(local) and local.value(
+                "SELECT EXISTS (SELECT FROM quorum.position WHERE applied_index > 0)"
+                " OR EXISTS (SELECT FROM quorum.replicated_table)")
+        if has_remains:
+            self._set_stage(None)
+            raise Refused(f'"{self.server.data}" has the data of a node, but neither its identity nor a backup_label',
+                          'If this is a disk snapshot, make it a new cluster with "quorumctl restore", stop its '
+                          "server, and run this command again.")
+
     def _create_cluster(self) -> None:
         server, arguments = self.server, self.arguments
         if self._is_empty():
@@ -209,6 +219,8 @@ class Run:
             if not local.value("SELECT true FROM pg_database WHERE datname = %s", arguments.dbname):
                 self.report.step(f"create database {arguments.dbname}")
                 local.run(f"CREATE DATABASE {local.identifier(arguments.dbname)}")
+        if not self._is_member():
+            self._refuse_former_member()
         self._call("init", *self._cluster_options(), "--writes=leader", "--restart",
                    *([] if arguments.one_database else ["--all-databases"]))
         self._set_stage(FORMING)

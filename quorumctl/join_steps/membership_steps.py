@@ -6,7 +6,7 @@ from ..auth import access
 from ..base import db, files
 from ..base.errors import Failure, Refused, Unreachable
 from ..data import standby
-from ..membership import voters
+from ..membership import discovery, voters
 from ..membership import cluster as clusters
 from ..node import settings
 from .state import SUBSCRIPTION_WORKERS, JoinState
@@ -130,5 +130,7 @@ class MembershipSteps(JoinState):
                     raise Failure("this server has not reloaded its configuration")
 
             files.change_settings(self.server.auto_conf, {voters.WANTS_VOTE: wanted})
+            if self.arguments.logical and discovery.UNFINISHED not in self.overrides:  # run resets its own
+                files.change_settings(self.server.auto_conf, {discovery.UNFINISHED: None})
             local.run("SELECT pg_reload_conf()")
             clusters.retry(has_it)

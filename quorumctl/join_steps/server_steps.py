@@ -5,7 +5,7 @@ from ..base import loopback
 from ..base.db import Row
 from ..base.errors import Refused
 from ..data import identifier, new_data, preflight, standby
-from ..membership import voters
+from ..membership import discovery, voters
 from ..membership import cluster as clusters
 from ..node import independent, other_databases, server_settings, settings
 from .checks import Checks
@@ -22,6 +22,8 @@ class ServerSteps(Checks):
         if self.arguments.witness and independent.SETTING in wanted:
             wanted[independent.SETTING] = "off"  # it has no data to protect
         wanted[voters.WANTS_VOTE] = "off"  # until the join has succeeded
+        if self.arguments.logical and self._mark().get("is_new"):
+            wanted[discovery.UNFINISHED] = discovery.CLONING  # or its superuser would have no password
         if not self.arguments.logical:
             # A copy must not write to the original's archive, or consume its subscriptions.
             if self.server.setting("archive_mode") != "off" and "archive_mode" not in self.overrides:

@@ -35,6 +35,9 @@ BACKUP_NOTICE = "{} has a restored backup, and waits for its peers"
 UNFINISHED = "quorumctl.unfinished"
 CREATING, RESTORING = "create", "restore"
 
+# The data is new, and may be created again.  Its superuser then gets the cluster's password (ddl_roles.c).
+CLONING = "clone"
+
 
 @dataclass
 class Answer:

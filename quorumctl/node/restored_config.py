@@ -120,6 +120,8 @@ def adapt(server: Server, arguments: argparse.Namespace, database: str, node: Ad
     wanted.update(port=str(node.port), synchronous_standby_names="", primary_conninfo="", primary_slot_name="",
                   recovery_min_apply_delay="0", archive_cleanup_command="")
     wanted[voters.WANTS_VOTE] = "on"
+    if "cluster_name" in map(files.name_in_line, _lines(server)):
+        wanted["cluster_name"] = arguments.name  # join has written the name of the backup's node
     if arguments.staging:
         wanted.update(archive_command="", archive_library="", recovery_end_command="")
         wanted[settings.ARCHIVING_STOPPED] = ""

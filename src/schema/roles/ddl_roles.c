@@ -175,8 +175,8 @@ ddl_is_login_of_peers(const char *role)
 }
 
 /*
- * "quorumctl run" has created this server in place of a clone (quorumctl/commands/major_upgrade.py).  Its
- * superuser has no password of its own, and clients expect the cluster's.
+ * quorumctl has created this server for a logical join, in place of a clone.  Its superuser has no
+ * password of its own, and clients expect the cluster's.
  */
 static bool
 stands_for_clone(void)

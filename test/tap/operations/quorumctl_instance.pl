@@ -28,7 +28,11 @@ is_deeply($n1->ctl_is([ @init, '--json' ], 0, qr/via/, 'init again')->{steps}, [
 $n1->run_or_die($n1->psql(q{SET quorum.ddl = 'local'}), '-c', 'CREATE DATABASE scratch TEMPLATE template0');
 $n1->ctl_is([ 'status', $n1->server ], 0, qr/local to n1, and do not fail over: scratch\.$/m, 'status names the local database');
 $n2->ctl_is([ $n2->join_through($n1) ], 0, qr/make the copies of scratch read-only/, 'a join by base backup names it too');
+$n1->sql(q{ALTER ROLE CURRENT_USER PASSWORD 'changed'});
 $n3->ctl_is([ $n3->join_through($n1), '--logical' ], 0, qr/n3 is a voter/, 'a join by rows');
+my $secret = 'SELECT rolpassword FROM pg_authid WHERE rolname = current_user';
+is($n3->sql($secret), $n1->sql($secret), "the new server has the superuser's password, as a clone has");
+unlike(slurp_file("$n3->{data}/postgresql.auto.conf"), qr/unfinished/, 'and no setting of the join is left');
 is($_->sql('SHOW max_worker_processes'), 96, 'init sets ample worker slots, and a join takes them over') foreach $n1, $n2, $n3;
 foreach my $node ($n2, $n3)
 {

@@ -106,6 +106,7 @@ is($_->sql($ROWS), '1 2', $_->name . ' has the rows at the target') foreach @nod
 is($_->sql($RULES), 'scram-sha-256 md5', $_->name . ' admits clients') foreach @nodes;
 is($n1->sql(q{SELECT current_setting('work_mem'), current_setting('archive_mode'), current_setting('archive_command'),
 	current_setting('restore_command')}), "4MB|on|cp %p $n1->{archive}/%f|", 'the settings are those of the new command line');
+is($n1->sql('SHOW cluster_name'), 'n1', "and the server does not keep the name of the backup's node");
 writer()->sql('INSERT INTO payment VALUES (4)');
 archive_all($n2);
 is(first_timeline($n2), $old_archive, "a clone leaves its predecessor's WAL files alone");
@@ -125,6 +126,18 @@ is($n1->sql($ROWS), '1', 'the one that remains does');
 archive_all($n2);
 is(first_timeline($n2), $old_archive, 'it leaves the WAL files of the original alone');
 ok(scalar(() = glob("$n2->{archive}/00000002*")), 'and archives its own');
+
+# ---- a disk snapshot without its identity
+
+halt('INT', @nodes);
+rmtree([ "$n1->{data}/pg_quorum", $n2->{data}, $n3->{data} ]);
+launch($_) foreach $n2, $n3;
+$n1->ctl_is([ command($n1) ], 3, qr/neither its identity nor a backup_label.*quorumctl restore/s, 'a snapshot is refused');
+$n1->ctl_is([ 'restore', $n1->as_node, '--peers', '127.0.0.0/24' ], 0, qr/n1 is ready/, 'restore makes it a cluster');
+$n1->run_or_die(qw(pg_ctl -s stop -D), $n1->{data});
+launch($n1);
+wait_ready(@nodes);
+is($n3->sql($ROWS), '1', 'which the others join');
 
 halt('INT', @nodes);
 done_testing();
