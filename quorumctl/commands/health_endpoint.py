@@ -24,6 +24,7 @@ from ..base.address import Address
 from ..base.db import Connection, Row
 from ..base.errors import Exit, Failure, UsageError
 from ..base.report import Report
+from ..membership.discovery import UNFINISHED
 from ..node import server as servers
 from ..node.server import Server
 
@@ -36,15 +37,15 @@ MAX_CLIENTS = 256
 
 # This calls the functions beneath the views, because an update of the extension locks the views.
 # Beyond a thousand entries the lag is extrapolated, so that the query stays cheap.
-QUERY = """
-    SELECT s.node_name, is_writer, is_ready,
+QUERY = f"""
+    SELECT s.node_name, is_writer, is_ready, current_setting('{UNFINISHED}', true) AS unfinished,
            EXISTS (SELECT FROM quorum.node_members() AS m WHERE m.node_name = s.node_name AND m.is_voter) AS is_voter,
            CASE WHEN is_ready AND NOT is_writer THEN
                (SELECT avg(bytes) * (s.chosen_index - s.applied_index)
                 FROM quorum.log_entries(s.applied_index + 1, least(s.chosen_index, s.applied_index + 1000)))
            END AS lag_bytes,
            current_setting('cluster_name') AS scope, current_setting('server_version_num')::int AS server_version,
-           replace(to_json(pg_postmaster_start_time()) #>> '{}', 'T', ' ') AS postmaster_start_time
+           replace(to_json(pg_postmaster_start_time()) #>> '{{}}', 'T', ' ') AS postmaster_start_time
     FROM quorum.node_status() AS s, quorum.is_writer() AS is_writer, quorum.is_ready() AS is_ready"""
 
 # For each URL, the kinds of node that answer 200.  A voter and a learner are followers that serve reads.
@@ -111,6 +112,7 @@ class Observer:
         self._server = server
         self._report = report
         self._connection: Optional[Connection] = None
+        self._expiry = 0.0  # of the connection
         self._database = ""
         self._next_attempt = 0.0
         self._said = ""
@@ -128,14 +130,16 @@ class Observer:
         except Failure:
             if not self._database:  # otherwise the files have a mistake, which the running server ignores
                 raise
-        self._connection = self._server.connect(self._database)
-        self._connection.run("SET application_name = 'quorumctl health endpoint'")
+        self._connection, self._expiry = self._server.connect_to_watch(self._database, "health endpoint")
         return self._connection
 
-    def _unavailable(self, state: str, reason: str) -> Reading:
+    def _disconnect(self) -> None:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
+
+    def _unavailable(self, state: str, reason: str) -> Reading:
+        self._disconnect()
         self._say(reason)
         return Reading(state=state)
 
@@ -150,10 +154,15 @@ class Observer:
                 return self._unavailable("unknown", "the server is not a member of a cluster")
             if self._connection is None and time.monotonic() < self._next_attempt:
                 return Reading()
+            if time.monotonic() >= self._expiry:
+                self._disconnect()
             row, = (self._connection or self._connect()).rows(QUERY)
         except (Failure, OSError) as failure:
             self._next_attempt = time.monotonic() + IDLE_SECONDS
             return self._unavailable("unknown", str(failure))
+        if row["unfinished"]:
+            self._say("the set-up of this node is not finished")
+            return Reading("unready", "starting", row)
         kind = ("writer" if row["is_writer"] else "unready" if not row["is_ready"]
                 else "voter" if row["is_voter"] else "learner")
         self._say({"writer": "this node accepts writes", "unready": "this node is not ready"}.get(

@@ -3,6 +3,7 @@
 import argparse
 import fcntl
 import json
+import math
 import os
 import pwd
 import re
@@ -20,6 +21,7 @@ from ..base.errors import Failure, Refused, Unreachable, UsageError
 
 POLL_SECONDS = 0.05
 LOCK_TIMEOUT_SECONDS = 10
+BORROW_SECONDS = 60
 ADVISORY_LOCK = int.from_bytes(b"quorumct", "big")
 PG_CTL_WAIT = ("--silent", "--wait", "--timeout=86400")
 
@@ -314,6 +316,21 @@ class Server:
                            "target_session_attrs": "any", "options": " ".join(options),
                            **({"replication": "database"} if as_walsender else {})},
                           "this server", encoding)
+
+    def connect_to_watch(self, database: str, name: str) -> tuple[Connection, float]:
+        """For frequent queries, which are not logged.  Also returns when to close it, by time.monotonic()."""
+        try:
+            local, expiry = self.connect(database), math.inf
+        except Unreachable as failure:
+            # Clients that are superusers can take the reserved slots too.  Walsenders have their own,
+            # of which one is borrowed for a while.
+            try:
+                local, expiry = self.connect(database, as_walsender=True), time.monotonic() + BORROW_SECONDS
+            except Unreachable:
+                raise failure from None
+        local.run("SET application_name = %s; SET log_statement = none; SET log_min_duration_statement = -1;"
+                  " SET log_duration = off", f"quorumctl {name}")
+        return local, expiry
 
     def connect_to_change(self, database: str, encoding: str = "UTF8") -> Connection:
         """Also waits for the session of a killed run, whose last statement may yet commit."""

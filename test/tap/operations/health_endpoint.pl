@@ -132,9 +132,20 @@ PYTHON
 $crowd->pump until $output =~ /\n/;
 like($output, qr/too many clients/, 'even the reserved connections are in use');
 ok(await_200($leader, '/primary'), 'a full server is still the primary');
+my $late = HealthEndpoint->start($leader);
+ok(QuorumCluster::wait_until('a new endpoint', sub { $late->status('/primary') == 200 }), 'also for a new endpoint');
+$late->stop;
 $crowd->finish;
 QuorumCluster::wait_until('a free connection', sub { $leader->query('SELECT 1')->{ok} });
-is($leader->sql($SESSIONS), $session, 'the connection was kept');
+like($leader->sql($SESSIONS), qr/^$session$/m, 'the connection was kept');
+
+# ---- a set-up by "quorumctl run" that is not finished ----
+
+$leader->append_conf('postgresql.conf', "quorumctl.unfinished = 'form'");
+$leader->reload;
+answers('a writer that is being set up', endpoint($leader), '/health');
+$leader->append_conf('postgresql.conf', "quorumctl.unfinished = ''");
+$leader->reload;
 
 # ---- a switchover, and a server that hangs ----
 
