@@ -58,9 +58,9 @@ def write_login_rules(server: Server, rules: list[str], report: Report) -> None:
     places = [index for index, line in enumerate(lines) if peer_rules.is_of_run(line)]
     wanted = [rule + peer_rules.RUN_SUFFIX for rule in rules]
 
-    # The lines with which the file's owner has ended it override a rule for all clients, but no narrower one.
-    end = next((index for index, rule in enumerate(rules) if peer_rules.fields_of(rule)[1:4] == ["all"] * 3),
-               len(rules))
+    # The lines with which the file's owner has ended it override a rule that admits all clients, but none before it.
+    end = next((index for index, fields in enumerate(map(peer_rules.fields_of, rules))
+                if fields[1:4] == ["all"] * 3 and fields[4:] != ["reject"]), len(rules))
     wanted[end:end] = [line.rstrip() for line in lines if peer_rules.is_kept(line)]
     if [lines[index].rstrip() for index in places] != wanted and report.step(
             f'write the rules of --login-rule to "{path}"'):

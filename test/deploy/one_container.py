@@ -129,6 +129,22 @@ def test_init_scripts(place):
     node.stop()
 
 
+def test_restarts(place):
+    volume = directory("volume")
+    node = Node(place, volume, ["-c", "password_encryption=md5"]).become_ready()
+    node.sql("CREATE ROLE old LOGIN PASSWORD 'secret'")
+    lock = (volume / "postmaster.pid").read_text()
+    second = Node(place, volume)
+    second.wait_for_output("another container is using")
+    check("a second container leaves the volume alone",
+          (second.process.wait(), (volume / "postmaster.pid").read_text()), (2, lock))
+    node.kill()
+
+    node = Node(place, volume).become_ready()
+    check("a password for MD5 outlasts the option", node.admits(user="old"))
+    node.stop()
+
+
 def test_volume_of_the_official_image(place):
     """Its server had options, and was killed.  Its lock file names process 1, which is now another one."""
     volume = directory("volume")
@@ -156,6 +172,10 @@ def test_volume_of_the_official_image(place):
         "SELECT user_name[1] || ' ' || auth_method FROM pg_hba_file_rules"
         " WHERE database[1] = 'all' AND address IN ('all', '0.0.0.0') ORDER BY line_number")[:3],
         ["quorum_link scram-sha-256", "all scram-sha-256", "all reject"])
+    node.stop()
+
+    node = Node(place, volume, ["--login-rule=hostnossl all all all reject"]).become_ready()
+    check("an option can reject clients that the volume's rules admit", node.admits(), False)
     node.stop()
 
 
@@ -267,6 +287,6 @@ def test_supervisor(place):
 def test_all(network):
     space, address = network.plug()
     network.publish(one=address)
-    for test in (test_refusals, test_init_scripts, test_volume_of_the_official_image, test_supervisor):
+    for test in (test_refusals, test_init_scripts, test_restarts, test_volume_of_the_official_image, test_supervisor):
         test((network, space, address))
     network.unplug(space)
