@@ -140,8 +140,9 @@ def test_restarts(place):
           (second.process.wait(), (volume / "postmaster.pid").read_text()), (2, lock))
     node.kill()
 
-    node = Node(place, volume).become_ready()
-    check("a password for MD5 outlasts the option", node.admits(user="old"))
+    node = Node(place, volume, PGPORT=5440).become_ready()
+    check("a member keeps its port", node.admits(port=5432))
+    check("a password for MD5 outlasts the option", node.admits(user="old", port=5432))
     node.stop()
 
 
