@@ -234,7 +234,7 @@ patches=("${names[@]/#/$here/mutations/}")
 if grep -q '^Cases: ' "${patches[@]/%/.patch}"
 then
 	mkdir "$work/unmutated"
-	(cd "$root" && cp -a --parents src test/tap test/lib test/programs test/run tools extension sql expected Makefile pg_quorum.control README.md docs monitoring quorumctl "$work/unmutated/")
+	(cd "$root" && cp -a --parents src test/tap test/lib test/programs test/run tools extension sql expected Makefile pg_quorum.control README.md docs deploy monitoring quorumctl "$work/unmutated/")
 	build_extension "$work/unmutated" || { cat "$work/unmutated/build.log" >&2; exit 1; }
 	copy_installation "$work/server"
 	make_data_templates
