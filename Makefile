@@ -28,7 +28,7 @@ help:
 	@echo 'make demo            both set-ups on local servers, with a lost majority and a failover; make demo-stop ends them'
 	@echo 'make check           the test suite, about 15 minutes; ONLY="unit tap" selects from its phases:'
 	@test/run/phase --list quick | $(LIST)
-	@echo 'make check-long      the slow tests, hours; ONLY selects from:'
+	@echo 'make check-long      the slow tests, hours; RESUME=yes skips those that have passed; ONLY selects from:'
 	@test/run/phase --list long | $(LIST)
 	@echo "                     and, only on request: $$(test/run/phase --list other)"
 	@echo 'make check-PHASE     one phase, without the summary'
@@ -53,7 +53,8 @@ check: installed
 	@test/run/check $(ONLY)
 
 check-long: installed
-	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS=-j1 test/run/check $(or $(ONLY),$$(test/run/phase --list long))
+	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS='$(or $(PROVE_FLAGS),-j1)' CHECK_RECORD=$(or $(RECORD),build/check-long.txt) \
+		test/run/check $(or $(ONLY),$$(test/run/phase --list long))
 
 soak:
 	@FULL_SOAK=yes ROUNDS=$(or $(ROUNDS),200) test/run/phase soak
