@@ -18,6 +18,7 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "libpq/pqformat.h"
+#include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -26,22 +27,22 @@
 #include "api/replicate/marking_check.h"
 #include "api/replicate/table_check.h"
 #include "api/replicate/table_needs.h"
+#include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/wait.h"
 #include "log/rows/table_rows.h"
 #include "log/sequences/sequences.h"
 #include "schema/locks/held_tables.h"
+#include "schema/locks/remote_waits.h"
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
 #include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
 
-/*
- * Unless the origin has a lock_timeout.  Two nodes that create and mark the same table wait for each
- * other here, and no server detects that deadlock.
- */
-#define LOCK_TIMEOUT_MS 30000
+#define LOCK_TIMEOUT_MS 30000	/* unless the origin has a lock_timeout */
+#define DEADLOCK_CHECK_MS 1000
 
 PG_FUNCTION_INFO_V1(quorum_check_marking);
 
@@ -143,14 +144,12 @@ examine_copy(Finding *finding)
 	return refusal;
 }
 
-/* Does what apply will do with the definitions, in the same order, and rolls it back. */
+/* Does what apply will do with the definitions, in the same order.  The caller rolls it back. */
 static void
-examine_definitions(const List *findings)
+try_definitions(const List *findings)
 {
-	Attempt		attempt;
 	ListCell   *cell;
 
-	attempt_begin(&attempt);
 	foreach(cell, findings)
 	{
 		Finding    *finding = lfirst(cell);
@@ -171,7 +170,55 @@ examine_definitions(const List *findings)
 		finding->needs = table_needs(find_relation(&finding->table));
 		finding->access = table_access(find_relation(&finding->table));
 	}
-	attempt_take_back(&attempt);
+}
+
+/* Returns false if a lock was not granted soon.  At the deadline, that is an error. */
+static bool
+examine_unless_blocked(const List *findings, Deadline deadline)
+{
+	long		left_ms = ms_until(deadline);
+	volatile bool is_done = true;
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		(void) set_config_option("lock_timeout", psprintf("%ld", Max(Min(left_ms, DEADLOCK_CHECK_MS), 1)),
+								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+		try_definitions(findings);
+		CHECK_FOR_INTERRUPTS(); /* the timeout may have fired as a lock was granted */
+		attempt_take_back(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || deadline_has_passed(deadline))
+			ReThrowError(error);
+		FreeErrorData(error);
+		is_done = false;
+	}
+	PG_END_TRY();
+	return is_done;
+}
+
+/*
+ * Two nodes that run the same migration, which creates or alters a table and marks it, wait for each
+ * other here, and no server detects that deadlock.  In every such cycle some node waits for one with a
+ * lower ID.  Only that wait is ended, so one of the migrations succeeds.
+ */
+static void
+examine_definitions(const List *findings, uint32 origin_id, int timeout_ms)
+{
+	Deadline	deadline = deadline_in_ms(timeout_ms);
+
+	while (!examine_unless_blocked(findings, deadline))
+		if (origin_id > shmem_node_id() && remote_waits_announced() != NIL)
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
+					 errmsg("another node is changing or marking the same tables"),
+					 errdetail("A lock is in use on that node, while a transaction there waits for the other nodes."),
+					 errhint("Retry the transaction. Run a migration of marked tables on one node at a time.")));
 }
 
 static List *
@@ -267,7 +314,9 @@ put_answer(ReturnSetInfo *result, const Finding *finding, const List *copies)
 Datum
 quorum_check_marking(PG_FUNCTION_ARGS)
 {
-	int			timeout_ms = PG_GETARG_INT32(1);
+	uint32		origin_id = (uint32) PG_GETARG_INT32(0);
+	int			origin_timeout_ms = PG_GETARG_INT32(1);
+	int			timeout_ms = origin_timeout_ms > 0 ? origin_timeout_ms : LOCK_TIMEOUT_MS;
 	int			level = NewGUCNestLevel();
 	List	   *findings;
 	List	   *copies;
@@ -276,20 +325,20 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
 	findings = read_request(PG_GETARG_BYTEA_PP(2));
-	(void) set_config_option("lock_timeout", psprintf("%d", timeout_ms > 0 ? timeout_ms : LOCK_TIMEOUT_MS),
+	(void) set_config_option("lock_timeout", psprintf("%d", timeout_ms),
 							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 
 	/* The first look only finds what to lock, which may change while this session waits for it. */
-	examine_definitions(findings);
+	examine_definitions(findings, origin_id, timeout_ms);
 	copies = acceptable_copies(findings);
-	if (copies != NIL && !held_tables_block_writes((uint32) PG_GETARG_INT32(0), timeout_ms, copies))
+	if (copies != NIL && !held_tables_block_writes(origin_id, origin_timeout_ms, copies))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare existing tables while the apply worker is not running"),
 				 errhint("See quorum.nodes for the state of the nodes, and retry.")));
 	foreach(cell, findings)
 		table_needs_hold(((Finding *) lfirst(cell))->needs);
-	examine_definitions(findings);
+	examine_definitions(findings, origin_id, timeout_ms);
 	foreach(cell, findings)
 	{
 		Finding    *finding = lfirst(cell);

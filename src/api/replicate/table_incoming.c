@@ -206,6 +206,8 @@ table_unmakeable_reason(const IncomingTable *table, int parts)
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
+		if (error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+			ReThrowError(error);
 		reason = psprintf("The table cannot be created there: %s.", error->message);
 	}
 	PG_END_TRY();

@@ -164,8 +164,21 @@ $holding->finish;
 $n1->sql('CREATE TABLE twice (id int PRIMARY KEY)');
 $writing->run('BEGIN; CREATE TABLE twice (id int PRIMARY KEY)');
 $n1->refuses('the wait for another node is limited', q{SET lock_timeout = '300ms'; SELECT quorum.replicate('twice')},
-	'55000', qr/node "n2".*lock timeout/s);
+	'55P03', qr/lock timeout.*node "n2"/s);
 $writing->run('ROLLBACK');
+
+foreach my $case ([ 'together', 'CREATE TABLE together (id int PRIMARY KEY)' ], [ 'twice', 'LOCK twice' ])
+{
+	my ($table, $first_step) = @$case;
+	$n2->sql('CREATE TABLE twice (id int PRIMARY KEY)') if $table eq 'twice';
+	$_->run("BEGIN; $first_step") foreach $marking, $writing;
+	$_->send("SELECT quorum.replicate('$table')") foreach $marking, $writing;
+	is($writing->outcome, '40P01', "of two nodes that run $first_step and mark the table at once, one gives way");
+	is($marking->outcome, '00000', 'and the other succeeds') or diag($marking->error);
+	$writing->run('ROLLBACK');
+	$marking->run("INSERT INTO $table VALUES (1); COMMIT");
+	$cluster->all_show("TABLE $table", 1, 'so all nodes have its table');
+}
 $_->finish foreach $marking, $writing;
 
 # ---- conditions whose text changes when PostgreSQL parses it again; n3 has no copy
