@@ -33,6 +33,7 @@
 #include "base/catalog/table_health.h"
 #include "base/node/upkeep_request.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "base/util/hook_call.h"
 #include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
@@ -356,7 +357,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 }
 
 static void
-parsed_hook(ParseState *state, Query *query, JumbleState *jumble)
+parsed_hook(ParseState *state, Query *query, HOOK_JUMBLE_STATE *jumble)
 {
 	if (others_parsed != NULL)
 		others_parsed(state, query, jumble);
@@ -389,7 +390,7 @@ replace_calls(Node *node, void *context)
 
 /* Before the planner, which would put functions in the place of their calls. */
 static PlannedStmt *
-plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
+plan_hook(PLANNER_PARAMETERS)
 {
 	bool		uses_large_objects = query_calls_large_object_function(query);
 	PlannedStmt *plan;
@@ -400,7 +401,7 @@ plan_hook(Query *query, const char *text, int options, ParamListInfo parameters)
 	query = extension_members_before_planning(query, text);
 	query = recovery_functions_before_planning(query);
 	own_sessions_before_planning(query);
-	plan = (others_planner != NULL ? others_planner : standard_planner) (query, text, options, parameters);
+	plan = (others_planner != NULL ? others_planner : standard_planner) (PLANNER_ARGUMENTS);
 	if (uses_large_objects)
 		plan_mark_large_objects(plan);
 	return plan;

@@ -14,6 +14,7 @@
 
 #include "base/node/config.h"
 #include "base/util/compat.h"
+#include "base/util/compat_settings.h"
 #include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
 #include "ipc/status/known_nodes.h"

@@ -32,6 +32,7 @@
 
 #include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/compat.h"
 #include "base/util/owner_privileges.h"
 #include "base/util/run_sql.h"
 #include "base/util/worker_cleanup.h"
@@ -216,7 +217,7 @@ end_request(const Queue *queue, Oid relid)
 static void
 analyze(Oid relid)
 {
-	VacuumParams parameters = {.options = VACOPT_ANALYZE, .log_min_duration = -1};
+	VacuumParams parameters = {.options = VACOPT_ANALYZE, .log_analyze_min_duration = -1};
 
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();

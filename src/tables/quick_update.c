@@ -29,6 +29,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/util/compat.h"
 #include "base/util/table_pages.h"
 #include "log/rows/writeset_row.h"
 #include "tables/quick_update.h"
@@ -82,7 +83,7 @@ fetch_version(Relation relation, ItemPointerData tid, Size wanted_room, TupleTab
 		wanted_room = Max(wanted_room, VERSIONS_OF_ROOM * (sizeof(ItemIdData) + MAXALIGN(tuple->t_len)));
 	if (PageGetHeapFreeSpace(BufferGetPage(buffer)) < wanted_room)	/* a hint, so without a lock */
 	{
-		heap_page_prune_opt(relation, buffer);
+		prune_heap_page(relation, buffer);
 
 		/* Pruning moves the tuples within the page. */
 		is_found = is_found && search_chain(relation, buffer, tid, tuple, all_are_dead);
@@ -210,8 +211,6 @@ bool
 quick_delete(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointer next,
 			 TupleTableSlot *found)
 {
-	TM_FailureData failure;
-
 	if (relation->rd_tableam != GetHeapamTableAmRoutine())
 		return false;
 
@@ -220,8 +219,7 @@ quick_delete(Relation relation, Relation primary_key, TupleTableSlot *key, ItemP
 		!find_by_index(relation, primary_key, key, next, room_for(key), found))
 		return false;
 	ItemPointerSetOffsetNumber(next, OffsetNumberNext(ItemPointerGetOffsetNumber(next)));
-	if (table_tuple_delete(relation, &found->tts_tid, GetCurrentCommandId(true), InvalidSnapshot,
-						   InvalidSnapshot, true, &failure, false) == TM_Ok)
+	if (try_delete_row_of_table(relation, &found->tts_tid))
 		return true;
 	ExecClearTuple(found);
 	return false;

@@ -302,8 +302,7 @@ static bool
 is_there(OpenTable *table)
 {
 	return (OidIsValid(table->primary_key) ?
-			RelationFindReplTupleByIndex(table->relation, primary_key_index(table->relation), LockTupleNoKeyExclusive,
-										 table->key_slot, table->found_slot) :
+			lock_row_by_primary_key(table->relation, table->key_slot, table->found_slot) :
 			whole_row_find(&table->finder, table->relation, table->key_slot, table->found_slot)) ||
 		whole_row_find_but_names(table->relation, table->key_slot, table->found_slot);
 }

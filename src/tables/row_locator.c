@@ -21,6 +21,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/util/compat.h"
 #include "log/rows/writeset_row.h"
 #include "tables/row_locator.h"
 
@@ -174,7 +175,7 @@ row_locator_build(Relation relation, MemoryContext parent)
 	MemoryContext old_context = MemoryContextSwitchTo(context);
 	RowLocator *locator = palloc0(sizeof(RowLocator));
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, snapshot);
 	TupleTableSlot *row = table_slot_create(relation, NULL);
 
 	locator->relation = relation;

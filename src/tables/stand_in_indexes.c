@@ -25,6 +25,7 @@
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/util/catalog_scan.h"
+#include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/owner_privileges.h"
 #include "tables/apply_internal.h"
@@ -81,8 +82,7 @@ stand_in_keep(Oid index)
 	/* If the statement is interrupted, all nodes must have an invalid index of that name. */
 	table = table_open(relid, NoLock);
 	owner_privileges_assume(&saved, table->rd_rel->relowner);
-	copy = index_concurrently_create_copy(table, index, get_rel_tablespace(index),
-										  choose_name(index, "ccnew"));
+	copy = create_unbuilt_index_copy(table, index, choose_name(index, "ccnew"));
 	owner_privileges_restore(&saved);
 	CommandCounterIncrement();
 	index_concurrently_swap(copy, index, choose_name(index, STAND_IN_SUFFIX));

@@ -22,7 +22,9 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
+#include "utils/tuplestore.h"
 
 #include "api/replicate/adopt.h"
 #include "api/replicate/instance_upkeep.h"

@@ -33,6 +33,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
+#include "base/util/compat.h"
 #include "base/util/internal_identity.h"
 #include "base/util/internal_query.h"
 #include "tables/defined_table.h"
@@ -49,7 +50,7 @@ static bool
 holds_rows(Relation relation)
 {
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(relation, snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, snapshot);
 	TupleTableSlot *slot = table_slot_create(relation, NULL);
 	bool		found = table_scan_getnextslot(scan, ForwardScanDirection, slot);
 

@@ -36,6 +36,7 @@
 #include "api/services/services_worker.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/service_tables.h"
+#include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/worker_step.h"
@@ -168,7 +169,7 @@ scan_locks(HTAB *expired, int64 barrier_us, int64 listening_since_us)
 	Relation	leases = table_open(service_table_relid(SERVICE_LEASE), AccessShareLock);
 	TupleDesc	descriptor = RelationGetDescr(leases);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(leases, snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(leases, snapshot);
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum expiry row",
 													  ALLOCSET_DEFAULT_SIZES);
 	MemoryContext old_context;

@@ -38,6 +38,7 @@
 #include "api/services/services_worker.h"
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
+#include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
 #include "ipc/services/lease_clock.h"
 #include "ipc/services/service_changes.h"
@@ -97,7 +98,7 @@ renewal_age_ms(const Lease *lease)
 {
 	Relation	renewals = table_open(service_table_relid(SERVICE_LEASE_KEEPER), AccessShareLock);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(renewals, snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(renewals, snapshot);
 	TupleTableSlot *row = table_slot_create(renewals, NULL);
 	int64		age_ms = PG_INT64_MAX;
 

@@ -11,6 +11,7 @@
 #include "catalog/pg_database.h"
 #include "fmgr.h"
 #include "funcapi.h"
+#include "utils/tuplestore.h"
 
 #include "api/views/view_row.h"
 #include "base/catalog/database_state.h"

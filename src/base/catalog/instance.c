@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"

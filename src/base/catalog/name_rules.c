@@ -16,6 +16,7 @@
 
 #include "base/catalog/name_rules.h"
 #include "base/catalog/service_tables.h"
+#include "base/util/compat.h"
 
 typedef struct NameRule
 {
@@ -47,7 +48,7 @@ name_rules_read(void)
 	if (relation == NULL)
 		return NIL;
 	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	scan = table_beginscan(relation, snapshot, 0, NULL);
+	scan = begin_table_scan(relation, snapshot);
 	row = table_slot_create(relation, NULL);
 	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
 		rules = lappend(rules, rule_of_row(row));

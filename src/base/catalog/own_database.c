@@ -14,6 +14,7 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/instance.h"

@@ -10,6 +10,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "access/xloginsert.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/pg_class.h"
@@ -26,6 +27,7 @@
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "parser/parse_relation.h"
+#include "storage/bufmgr.h"
 #include "storage/latch.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -33,12 +35,18 @@
 #include "utils/acl.h"
 #include "utils/backend_status.h"
 #include "utils/guc.h"
-#include "utils/guc_tables.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/timeout.h"
 #include "utils/wait_event.h"
+
+#if PG_VERSION_NUM < 190000
+#include "commands/cluster.h"
+#else
+#include "commands/repack.h"
+#include "commands/sequence_xlog.h"
+#endif
 
 #include "base/util/compat.h"
 
@@ -136,9 +144,14 @@ insert_index_entries(ResultRelInfo *table, TupleTableSlot *row, EState *estate, 
 {
 #if PG_VERSION_NUM < 160000
 	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL));
-#else
+#elif PG_VERSION_NUM < 190000
 	list_free(ExecInsertIndexTuples(table, row, estate, is_update, may_be_duplicate != NULL, may_be_duplicate, NIL,
 									concerned == INDEXES_SUMMARIZING));
+#else
+	uint32		flags = (is_update ? EIIT_IS_UPDATE : 0) | (may_be_duplicate != NULL ? EIIT_NO_DUPE_ERROR : 0) |
+		(concerned == INDEXES_SUMMARIZING ? EIIT_ONLY_SUMMARIZING : 0);
+
+	list_free(ExecInsertIndexTuples(table, estate, flags, row, NIL, may_be_duplicate));
 #endif
 }
 
@@ -171,12 +184,46 @@ try_update_row_of_table(Relation relation, ItemPointer old_row, TupleTableSlot *
 	TU_UpdateIndexes indexes;
 	TM_FailureData failure;
 	LockTupleMode mode;
+	TM_Result	result;
 
-	if (table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot,
-						   InvalidSnapshot, true, &failure, &mode, &indexes) != TM_Ok)
+#if PG_VERSION_NUM < 190000
+	result = table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), InvalidSnapshot,
+								InvalidSnapshot, true, &failure, &mode, &indexes);
+#else
+	result = table_tuple_update(relation, old_row, row, GetCurrentCommandId(true), 0, InvalidSnapshot,
+								InvalidSnapshot, true, &failure, &mode, &indexes);
+#endif
+	if (result != TM_Ok)
 		return false;
 	*concerned = concerned_indexes(indexes);
 	return true;
+}
+
+bool
+try_delete_row_of_table(Relation relation, ItemPointer row)
+{
+	TM_FailureData failure;
+
+#if PG_VERSION_NUM < 190000
+	return table_tuple_delete(relation, row, GetCurrentCommandId(true), InvalidSnapshot,
+							  InvalidSnapshot, true, &failure, false) == TM_Ok;
+#else
+	return table_tuple_delete(relation, row, GetCurrentCommandId(true), 0, InvalidSnapshot,
+							  InvalidSnapshot, true, &failure) == TM_Ok;
+#endif
+}
+
+bool
+lock_row_by_primary_key(Relation relation, TupleTableSlot *key, TupleTableSlot *found)
+{
+	Oid			index = primary_key_index(relation);
+
+#if PG_VERSION_NUM < 190000
+	return RelationFindReplTupleByIndex(relation, index, LockTupleNoKeyExclusive, key, found);
+#else
+	/* The index identifies the row, so the other columns are not compared. */
+	return RelationFindReplTupleByIndex(relation, index, true, LockTupleNoKeyExclusive, key, found);
+#endif
 }
 
 void
@@ -201,13 +248,35 @@ column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool *is_null)
 
 /* ---- tables ---- */
 
+TableScanDesc
+begin_table_scan(Relation relation, Snapshot snapshot)
+{
+#if PG_VERSION_NUM < 190000
+	return table_beginscan(relation, snapshot, 0, NULL);
+#else
+	return table_beginscan(relation, snapshot, 0, NULL, SO_NONE);
+#endif
+}
+
+IndexFetchTableData *
+begin_index_fetch(Relation relation)
+{
+#if PG_VERSION_NUM < 190000
+	return table_index_fetch_begin(relation);
+#else
+	return table_index_fetch_begin(relation, SO_NONE);
+#endif
+}
+
 IndexScanDesc
 begin_index_scan(Relation relation, Relation index, Snapshot snapshot, int key_count)
 {
 #if PG_VERSION_NUM < 180000
 	return index_beginscan(relation, index, snapshot, key_count, 0);
-#else
+#elif PG_VERSION_NUM < 190000
 	return index_beginscan(relation, index, snapshot, NULL, key_count, 0);
+#else
+	return index_beginscan(relation, index, snapshot, NULL, key_count, 0, SO_NONE);
 #endif
 }
 
@@ -310,20 +379,59 @@ define_unbuilt_index(Oid relid, IndexStmt *statement)
 {
 #if PG_VERSION_NUM < 160000
 	return DefineIndex(relid, statement, InvalidOid, InvalidOid, InvalidOid, false, false, true, true, false).objectId;
-#else
+#elif PG_VERSION_NUM < 190000
 	return DefineIndex(relid, statement, InvalidOid, InvalidOid, InvalidOid, -1, false, false, true,
 					   true, false).objectId;
+#else
+	return DefineIndex(NULL, relid, statement, InvalidOid, InvalidOid, InvalidOid, -1, false, false,
+					   true, true, false).objectId;
+#endif
+}
+
+Oid
+create_unbuilt_index_copy(Relation table, Oid index, const char *name)
+{
+#if PG_VERSION_NUM < 190000
+	return index_concurrently_create_copy(table, index, get_rel_tablespace(index), name);
+#else
+	return index_create_copy(table, INDEX_CREATE_CONCURRENT | INDEX_CREATE_SKIP_BUILD | INDEX_CREATE_SUPPRESS_PROGRESS,
+							 index, get_rel_tablespace(index), name);
+#endif
+}
+
+/* Only the header differs. */
+void
+set_clustered_index(Relation table, Oid index)
+{
+	mark_index_clustered(table, index, true);
+}
+
+void
+prune_heap_page(Relation relation, Buffer buffer)
+{
+#if PG_VERSION_NUM < 190000
+	heap_page_prune_opt(relation, buffer);
+#else
+	Buffer		visibility_map = InvalidBuffer;
+
+	heap_page_prune_opt(relation, buffer, &visibility_map, false);
+	if (BufferIsValid(visibility_map))
+		ReleaseBuffer(visibility_map);
 #endif
 }
 
 void
-name_sequence_file(xl_seq_rec *record, Relation sequence)
+log_sequence_row(Relation sequence, Buffer buffer, HeapTupleHeader row, Size length)
 {
-#if PG_VERSION_NUM < 160000
-	record->node = sequence->rd_node;
-#else
-	record->locator = sequence->rd_locator;
-#endif
+	xl_seq_rec	record = {sequence->rd_locator};
+	XLogRecPtr	end;
+
+	XLogBeginInsert();
+	XLogRegisterBuffer(0, buffer, REGBUF_WILL_INIT);
+	XLogRegisterData((char *) &record, sizeof(record));
+	XLogRegisterData((char *) row, length);
+	end = XLogInsert(RM_SEQ_ID, XLOG_SEQ_LOG);
+	PageSetLSN(BufferGetPage(buffer), end); /* the macro evaluates its argument twice */
 }
 
 void
@@ -355,35 +463,6 @@ refresh_materialized_view(RefreshMatViewStmt *statement, const char *query)
 #else
 	(void) ExecRefreshMatView(statement, query, NULL);
 #endif
-}
-
-/* ---- settings ---- */
-
-struct config_generic **
-all_settings(int *count)
-{
-#if PG_VERSION_NUM < 160000
-	*count = GetNumConfigOptions();
-	return get_guc_variables();
-#else
-	return get_guc_variables(count);
-#endif
-}
-
-struct config_bool *
-find_bool_setting(const char *name)
-{
-	int			count;
-	struct config_generic **settings = all_settings(&count);
-
-	for (int i = 0; i < count; i++)
-		if (strcmp(settings[i]->name, name) == 0 && settings[i]->vartype == PGC_BOOL)
-		{
-			/* PostgreSQL 19 nests the structs the other way round, and the cast alone would compile. */
-			StaticAssertStmt(offsetof(struct config_bool, gen) == 0, "unknown layout of settings");
-			return (struct config_bool *) settings[i];
-		}
-	elog(ERROR, "the server has no Boolean setting \"%s\"", name);
 }
 
 /* ---- waiting ---- */

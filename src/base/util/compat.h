@@ -1,8 +1,8 @@
 /*
  * compat.h
- *	  Wrappers for what differs among PostgreSQL 15 to 18.
+ *	  Wrappers for what differs among PostgreSQL 15 to 19.
  *
- * Only this file and compat.c test PG_VERSION_NUM; all other files are the same for every version.
+ * Differences belong here, or in compat_query.h, compat_replication.h or compat_settings.h.
  * Where only a name differs, the code uses the newest version's name.
  */
 #ifndef QUORUM_COMPAT_H
@@ -11,27 +11,29 @@
 #include "postgres.h"
 
 /* With a newer server the code may compile and yet replicate wrongly. */
-#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 190000
-#error "pg_quorum supports PostgreSQL 15 to 18 only; set PG_CONFIG to the pg_config of one of these versions"
+#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 200000
+#error "pg_quorum supports PostgreSQL 15 to 19 only; set PG_CONFIG to the pg_config of one of these versions"
 #endif
 
 #include "access/attnum.h"
 #include "access/htup.h"
 #include "access/tupdesc.h"
 #include "nodes/pg_list.h"
+#include "storage/buf.h"
 #include "storage/itemptr.h"
 #include "utils/relcache.h"
 
 struct EState;
+struct IndexFetchTableData;
 struct LOCKTAG;
 struct ObjectAddress;
 struct PROCLOCK;
 struct QueryDesc;
 struct ResultRelInfo;
 struct SnapshotData;
+struct TableScanDescData;
 struct TupleTableSlot;
 struct WaitEventSet;
-struct xl_seq_rec;
 
 /* ---- names ---- */
 
@@ -52,6 +54,13 @@ struct xl_seq_rec;
 #if PG_VERSION_NUM < 170000
 #define TransamVariables ShmemVariableCache
 #define INVALID_PROC_NUMBER (-1)
+#endif
+
+#if PG_VERSION_NUM < 190000
+#define RepackStmt ClusterStmt	/* from 19 on, CLUSTER is a form of REPACK */
+#define T_RepackStmt T_ClusterStmt
+#define OnConflictActionState OnConflictSetState
+#define log_analyze_min_duration log_min_duration
 #endif
 
 /* CleanQuerytext() */
@@ -156,6 +165,13 @@ extern ConcernedIndexes update_row_of_table(Relation relation, ItemPointer old_r
 extern bool try_update_row_of_table(Relation relation, ItemPointer old_row,
 									struct TupleTableSlot *row, ConcernedIndexes *concerned);
 
+/* Likewise. */
+extern bool try_delete_row_of_table(Relation relation, ItemPointer row);
+
+/* Finds the row with that primary key and locks it FOR NO KEY UPDATE, waiting for other transactions. */
+extern bool lock_row_by_primary_key(Relation relation, struct TupleTableSlot *key,
+									struct TupleTableSlot *found);
+
 /*
  * Inserts into the table's open indexes.  If may_be_duplicate is given, a unique index sets it
  * instead of raising an error.
@@ -166,6 +182,8 @@ extern void insert_index_entries(struct ResultRelInfo *table, struct TupleTableS
 
 /* ---- tables ---- */
 
+extern struct TableScanDescData *begin_table_scan(Relation relation, struct SnapshotData *snapshot);
+extern struct IndexFetchTableData *begin_index_fetch(Relation relation);
 extern struct IndexScanDescData *begin_index_scan(Relation relation, Relation index,
 												  struct SnapshotData *snapshot, int key_count);
 extern Oid	primary_key_index(Relation relation);	/* or InvalidOid */
@@ -190,39 +208,23 @@ extern void rebuild_index(Oid index);
 /* CREATE INDEX without building the index. */
 extern Oid	define_unbuilt_index(Oid relid, struct IndexStmt *statement);
 
+/* As REINDEX CONCURRENTLY begins: an unbuilt, invalid copy in the same tablespace. */
+extern Oid	create_unbuilt_index_copy(Relation table, Oid index, const char *name);
+
+/* Marks the index for CLUSTER, or none if it is InvalidOid. */
+extern void set_clustered_index(Relation table, Oid index);
+
+/* Prunes a pinned heap page that is about to be written to, if that is worthwhile. */
+extern void prune_heap_page(Relation relation, Buffer buffer);
+
 /* For a table without indexes. */
 extern void update_heap_row(Relation relation, ItemPointer old_row, HeapTuple row);
 
-/* Sets the relation file in a sequence's WAL record. */
-extern void name_sequence_file(struct xl_seq_rec *record, Relation sequence);
+/* Writes the same WAL record as setval(), and sets the page's LSN.  Call it in a critical section. */
+extern void log_sequence_row(Relation sequence, Buffer buffer, HeapTupleHeader row, Size length);
 
 /* Replaces heap_getattr(), which calls a function that only the newest minor releases have. */
 extern Datum column_of_row(HeapTuple row, int column, TupleDesc descriptor, bool *is_null);
-
-/* ---- replication slots ---- */
-
-/* Of a logical slot's ReplicationSlotPersistentData. */
-#if PG_VERSION_NUM < 160000
-#define SLOT_IS_INVALIDATED(data) (!XLogRecPtrIsInvalid((data)->invalidated_at))
-#else
-#define SLOT_IS_INVALIDATED(data) ((data)->invalidated != RS_INVAL_NONE)
-#endif
-
-#if PG_VERSION_NUM < 170000
-#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false)
-#else
-#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false, false, false)
-#endif
-
-/* ---- settings ---- */
-
-struct config_bool;
-struct config_generic;
-
-/* A built-in setting, which must exist. */
-extern struct config_bool *find_bool_setting(const char *name);
-
-extern struct config_generic **all_settings(int *count);
 
 /* ---- waiting ---- */
 

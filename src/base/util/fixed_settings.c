@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 
 #include "base/util/compat.h"
+#include "base/util/compat_settings.h"
 #include "base/util/fixed_settings.h"
 
 typedef struct FixedSetting

@@ -25,6 +25,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
@@ -217,7 +218,7 @@ pinned_catalog_has_changed(Oid catalog_id)
 {
 	Relation	catalog = table_open(catalog_id, AccessShareLock);
 	Snapshot	current = register_current_snapshot();
-	TableScanDesc scan = table_beginscan(catalog, SnapshotAny, 0, NULL);
+	TableScanDesc scan = begin_table_scan(catalog, SnapshotAny);
 	bool		has_changed = false;
 	HeapTuple	tuple;
 

@@ -25,6 +25,7 @@
 #include "base/catalog/database_state.h"
 #include "base/node/config.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "base/util/wait.h"
 #include "cdc/decoding/cluster_stream.h"
 #include "cdc/decoding/consumer_connection.h"
@@ -217,7 +218,7 @@ open_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn)
 	{
 		check_publications();
 		stream.txn = *txn;
-		stream.txn.origin_id = InvalidRepOriginId;
+		stream.txn.origin_id = InvalidReplOriginId;
 		stream.txn.origin_lsn = InvalidXLogRecPtr;
 		stream.txn.output_plugin_private = NULL;
 		stream.is_open = true;

@@ -7,6 +7,7 @@
 #include "replication/origin.h"
 #include "replication/snapbuild.h"
 
+#include "base/util/compat_replication.h"
 #include "cdc/decoding/decoding_context.h"
 
 #define CHANGES_PER_PROGRESS_REPORT 100
@@ -33,7 +34,7 @@ decoding_filters_by_origin(LogicalDecodingContext *ctx, const OutputPluginCallba
 {
 	if (plugin->filter_by_origin_cb == NULL)
 		return false;
-	for (RepOriginId origin = InvalidRepOriginId + 1; origin < DoNotReplicateId; origin++)
+	for (ReplOriginId origin = InvalidReplOriginId + 1; origin < DoNotReplicateId; origin++)
 		if (plugin->filter_by_origin_cb(ctx, origin))
 			return true;
 	return false;

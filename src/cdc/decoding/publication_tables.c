@@ -21,6 +21,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "base/util/compat_replication.h"
 #include "cdc/decoding/publication_tables.h"
 #include "transaction/capture/rows/written_tables.h"
 
@@ -57,7 +58,7 @@ quorum_publication_tables(PG_FUNCTION_ARGS)
 				 errhint("Query pg_publication_tables.")));
 	for (;;)
 	{
-		Datum		row = pg_get_publication_tables(fcinfo);
+		Datum		row = pg_get_publication_tables_a(fcinfo);
 		Datum		relid;
 		bool		is_null;
 
@@ -78,7 +79,7 @@ replace_calls(Node *node, void *context)
 		return false;
 	if (IsA(node, Query))
 		return query_tree_walker((Query *) node, replace_calls, context, 0);
-	if (IsA(node, FuncExpr) && ((FuncExpr *) node)->funcid == F_PG_GET_PUBLICATION_TABLES)
+	if (IsA(node, FuncExpr) && ((FuncExpr *) node)->funcid == F_PG_GET_PUBLICATION_TABLES__TEXT)
 	{
 		Oid			replacement = find_replacement();
 

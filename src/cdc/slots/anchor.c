@@ -14,6 +14,7 @@
 #include "storage/lmgr.h"
 
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
 #include "log/markers/markers.h"
@@ -33,7 +34,7 @@ read_slot(const char *name, ReplicationSlotPersistentData *data, pid_t *active_p
 	{
 		SpinLockAcquire(&slot->mutex);
 		*data = slot->data;
-		*active_pid = slot->active_pid;
+		*active_pid = SLOT_ACTIVE_PID(slot);
 		SpinLockRelease(&slot->mutex);
 	}
 	LWLockRelease(ReplicationSlotControlLock);

@@ -6,6 +6,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "cdc/slots/anchor.h"
 #include "cdc/worker/reconcile.h"
 #include "cdc/worker/retention.h"

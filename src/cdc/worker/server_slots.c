@@ -13,6 +13,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "cdc/slots/anchor.h"
 #include "cdc/worker/server_slots.h"
 #include "cdc/worker/slot_state.h"
@@ -56,7 +57,7 @@ list_slots(bool are_own)
 		slot = palloc0(sizeof(ServerSlot));
 		SpinLockAcquire(&shared->mutex);
 		slot->data = shared->data;
-		slot->is_active = shared->active_pid != 0;
+		slot->is_active = SLOT_ACTIVE_PID(shared) != 0;
 		SpinLockRelease(&shared->mutex);
 		slot->name = NameStr(slot->data.name);
 		slot->creation = slot_creation_get(shared, slot->name);
@@ -158,7 +159,7 @@ copy_move(const ServerSlot *copy, XLogRecPtr position)
 	if (slot != NULL && slot_creation_get(slot, copy->name).id == copy->creation.id)
 	{
 		SpinLockAcquire(&slot->mutex);
-		is_moved = slot->active_pid == 0 && slot->data.database == MyDatabaseId &&
+		is_moved = SLOT_ACTIVE_PID(slot) == 0 && slot->data.database == MyDatabaseId &&
 			!SLOT_IS_INVALIDATED(&slot->data) &&
 			(slot->data.confirmed_flush < position || slot->data.restart_lsn != anchor.restart_lsn ||
 			 slot->data.catalog_xmin != anchor.catalog_xmin);
@@ -217,7 +218,7 @@ server_slots_restart_idle_timeout(const SlotCatalog *catalog)
 		if (slot == NULL || listed->kind == NODE_SLOT_LOCAL)
 			continue;
 		SpinLockAcquire(&slot->mutex);
-		if (slot->active_pid == 0)
+		if (SLOT_ACTIVE_PID(slot) == 0)
 			ReplicationSlotSetInactiveSince(slot, now, false);
 		SpinLockRelease(&slot->mutex);
 	}

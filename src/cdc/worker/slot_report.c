@@ -11,6 +11,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "base/util/libraries.h"
 #include "base/util/run_sql.h"
 #include "cdc/decoding/diversion.h"

@@ -8,6 +8,7 @@
 #include "storage/proc.h"
 
 #include "base/catalog/instance.h"
+#include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "ipc/apply/database_tasks.h"
 #include "ipc/apply/worker_slots.h"
@@ -148,7 +149,7 @@ worker_slots_utility(UtilityCall *call)
 	{
 			/* These build or vacuum indexes, which needs no executor. */
 		case T_AlterTableStmt:
-		case T_ClusterStmt:
+		case T_RepackStmt:
 		case T_IndexStmt:
 		case T_RefreshMatViewStmt:
 		case T_ReindexStmt:

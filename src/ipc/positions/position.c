@@ -87,7 +87,7 @@ fetch_by_tid(Relation relation, HeapTuple tuple, Buffer *buffer)
 static bool
 fetch_by_scan(Relation relation, HeapTuple tuple, Buffer *buffer)
 {
-	TableScanDesc scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, SnapshotSelf);
 	HeapTuple	found;
 	ItemPointerData tid;
 	int			count = 0;

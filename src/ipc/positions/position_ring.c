@@ -119,7 +119,7 @@ fetch_row(Relation relation, uint32 place, HeapTuple tuple, Buffer *buffer)
 	if (fetch_known(relation, place, tuple, buffer))
 		return;
 	ItemPointerSetInvalid(&tid);
-	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	scan = begin_table_scan(relation, SnapshotSelf);
 	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
 		if (value_of(relation, found, PLACE_ATTRIBUTE) == place)
 			tid = found->t_self;
@@ -134,7 +134,7 @@ position_page_prune(Relation relation, Buffer buffer)
 {
 	/* Only a hint, so no lock is needed. */
 	if (PageGetFreeSpace(BufferGetPage(buffer)) < BLCKSZ - PRUNED_FROM_BYTES)
-		heap_page_prune_opt(relation, buffer);
+		prune_heap_page(relation, buffer);
 }
 
 /* Returns the TID of the new row version. */
@@ -210,7 +210,7 @@ position_ring_forget(uint64 after_index)
 	if (!OidIsValid(position_ring_relid()))
 		return;
 	relation = table_open(position_ring_relid(), RowExclusiveLock);
-	scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	scan = begin_table_scan(relation, SnapshotSelf);
 
 	/* The new TIDs need not be recorded: the next fetch_row() finds each row by a scan. */
 	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)
@@ -257,7 +257,7 @@ read_known(Relation relation, PositionRing *ring)
 static void
 read_by_scan(Relation relation, PositionRing *ring)
 {
-	TableScanDesc scan = table_beginscan(relation, SnapshotSelf, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, SnapshotSelf);
 	HeapTuple	found;
 
 	while ((found = heap_getnext(scan, ForwardScanDirection)) != NULL)

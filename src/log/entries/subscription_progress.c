@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 
 #include "base/node/log_format.h"
+#include "base/util/compat_replication.h"
 #include "base/util/run_sql.h"
 #include "log/entries/subscription_progress.h"
 
@@ -25,13 +26,13 @@ subscription_progress_put(StringInfo buffer)
 {
 	char	   *name;
 
-	if (replorigin_session_origin == InvalidRepOriginId || replorigin_session_origin == DoNotReplicateId ||
+	if (SESSION_ORIGIN == InvalidReplOriginId || SESSION_ORIGIN == DoNotReplicateId ||
 		log_format_in_force() < LOG_FORMAT_SUBSCRIPTION_PROGRESS ||
-		!replorigin_by_oid(replorigin_session_origin, true, &name))
+		!replorigin_by_oid(SESSION_ORIGIN, true, &name))
 		return 0;
 	pq_sendbyte(buffer, WRITESET_SUBSCRIPTION);
 	pq_sendint64(buffer, 0);	/* no table */
-	pq_sendint64(buffer, replorigin_session_origin_lsn);
+	pq_sendint64(buffer, SESSION_ORIGIN_LSN);
 	writeset_put_text(buffer, name);
 	return 1;
 }
@@ -52,9 +53,9 @@ subscription_progress_apply(WriteSetReader *reader, bool is_own)
 {
 	XLogRecPtr	reached = writeset_read_u64(reader);
 	char	   *name = writeset_read_text(reader);
-	RepOriginId origin = is_own ? replorigin_by_name(name, true) : InvalidRepOriginId;
+	ReplOriginId origin = is_own ? replorigin_by_name(name, true) : InvalidReplOriginId;
 
-	if (origin == InvalidRepOriginId || replorigin_get_progress(origin, false) >= reached)
+	if (origin == InvalidReplOriginId || replorigin_get_progress(origin, false) >= reached)
 		return;
 	end_worker(name);
 	LockRelationOid(ReplicationOriginRelationId, RowExclusiveLock);

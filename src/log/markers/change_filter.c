@@ -14,20 +14,21 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/util/compat_replication.h"
 #include "log/markers/change_filter.h"
 
 bool
 changes_set_muted(bool is_muted)
 {
-	bool		was_muted = origin_is_muted(replorigin_session_origin);
+	bool		was_muted = origin_is_muted(SESSION_ORIGIN);
 
 	if (quorum_cluster_slots)
-		replorigin_session_origin = is_muted ? DoNotReplicateId : InvalidRepOriginId;
+		SESSION_ORIGIN = is_muted ? DoNotReplicateId : InvalidReplOriginId;
 	return was_muted;
 }
 
 bool
-origin_is_muted(RepOriginId origin)
+origin_is_muted(ReplOriginId origin)
 {
 	return origin == DoNotReplicateId;
 }

@@ -15,6 +15,7 @@
 #include "replication/reorderbuffer.h"
 #include "utils/relcache.h"
 
+#include "base/util/compat_replication.h"
 #include "log/markers/markers.h"
 
 /* ---- while writing ---- */
@@ -42,6 +43,6 @@ extern bool change_filter_passes(const ChangeFilter *filter, Relation relation,
 								 const ReorderBufferChange *change);
 
 /* For filter_by_origin_cb, which spares the reorder buffer the muted changes.  Optional. */
-extern bool origin_is_muted(RepOriginId origin);
+extern bool origin_is_muted(ReplOriginId origin);
 
 #endif							/* QUORUM_CHANGE_FILTER_H */

@@ -18,6 +18,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/attempt.h"
+#include "base/util/compat.h"
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
@@ -38,7 +39,7 @@ table_slots_visit(Relation relation, Snapshot snapshot, TableSlotVisitor visitor
 {
 	Snapshot	latest = snapshot == InvalidSnapshot ? RegisterSnapshot(GetLatestSnapshot()) : NULL;
 	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	TableScanDesc scan = table_beginscan(relation, latest != NULL ? latest : snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, latest != NULL ? latest : snapshot);
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "quorum table rows",
 													  ALLOCSET_DEFAULT_SIZES);
 	bool		goes_on = true;

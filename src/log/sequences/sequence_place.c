@@ -15,7 +15,6 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/xact.h"
-#include "access/xloginsert.h"
 #include "commands/sequence.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
@@ -28,22 +27,6 @@
 #include "base/util/compat.h"
 #include "base/util/pinned_catalog.h"
 #include "log/sequences/sequence_place.h"
-
-/* Writes the same WAL record as setval(). */
-static void
-log_row(Relation relation, Buffer buffer, HeapTupleHeader row, Size length)
-{
-	xl_seq_rec	record;
-	XLogRecPtr	end;
-
-	name_sequence_file(&record, relation);
-	XLogBeginInsert();
-	XLogRegisterBuffer(0, buffer, REGBUF_WILL_INIT);
-	XLogRegisterData((char *) &record, sizeof(record));
-	XLogRegisterData((char *) row, length);
-	end = XLogInsert(RM_SEQ_ID, XLOG_SEQ_LOG);
-	PageSetLSN(BufferGetPage(buffer), end); /* the macro evaluates its argument twice */
-}
 
 static void
 write_place(Relation relation, Buffer buffer, ItemId item, const SequencePlace *place)
@@ -59,7 +42,7 @@ write_place(Relation relation, Buffer buffer, ItemId item, const SequencePlace *
 	data->log_cnt = 0;
 	MarkBufferDirty(buffer);
 	if (RelationNeedsWAL(relation))
-		log_row(relation, buffer, row, ItemIdGetLength(item));
+		log_sequence_row(relation, buffer, row, ItemIdGetLength(item));
 	END_CRIT_SECTION();
 }
 

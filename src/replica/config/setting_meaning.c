@@ -15,6 +15,7 @@
 #include "utils/varlena.h"
 
 #include "base/util/compat.h"
+#include "base/util/compat_settings.h"
 #include "base/util/file_bytes.h"
 #include "base/util/run_sql.h"
 #include "replica/config/setting_meaning.h"
@@ -155,8 +156,8 @@ setting_meaning(const char *name, const char *value)
 		return checksum_of(psprintf("%d", number));
 	if (setting->vartype == PGC_REAL && parse_real(value, &real, setting->flags, NULL))
 		return checksum_of(psprintf("%g", real));
-	if (setting->vartype == PGC_ENUM && config_enum_lookup_by_name((struct config_enum *) setting, value, &number))
-		return checksum_of(config_enum_lookup_by_value((struct config_enum *) setting, number));
+	if (setting->vartype == PGC_ENUM && config_enum_lookup_by_name(TYPED_SETTING(enum, setting), value, &number))
+		return checksum_of(enum_setting_label(setting, number));
 	return checksum_of(value);
 }
 
@@ -171,18 +172,17 @@ setting_default(const char *name)
 	switch (setting->vartype)
 	{
 		case PGC_BOOL:
-			return ((struct config_bool *) setting)->boot_val ? "on" : "off";
+			return TYPED_SETTING(bool, setting)->boot_val ? "on" : "off";
 		case PGC_INT:
-			return psprintf("%d", ((struct config_int *) setting)->boot_val);
+			return psprintf("%d", TYPED_SETTING(int, setting)->boot_val);
 		case PGC_REAL:
-			return psprintf("%g", ((struct config_real *) setting)->boot_val);
+			return psprintf("%g", TYPED_SETTING(real, setting)->boot_val);
 		case PGC_ENUM:
-			return config_enum_lookup_by_value((struct config_enum *) setting,
-											   ((struct config_enum *) setting)->boot_val);
+			return enum_setting_label(setting, TYPED_SETTING(enum, setting)->boot_val);
 		case PGC_STRING:
 			break;
 	}
-	text = ((struct config_string *) setting)->boot_val;
+	text = TYPED_SETTING(string, setting)->boot_val;
 
 	/* The server assigns this default only after it has read its files. */
 	if (strcmp(setting->name, "timezone_abbreviations") == 0)

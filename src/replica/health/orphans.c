@@ -145,7 +145,7 @@ scan_rows(Relation table, Relation referenced, Relation index, KeyLookup *lookup
 {
 	/* Taken under the locks, because TRUNCATE hides rows from older snapshots. */
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = table_beginscan(table, snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(table, snapshot);
 	IndexScanDesc search = begin_index_scan(referenced, index, snapshot, lookup->count);
 	TupleTableSlot *row = table_slot_create(table, NULL);
 	TupleTableSlot *found = table_slot_create(referenced, NULL);

@@ -168,7 +168,7 @@ list_used_numbers(void)
 	HeapTuple	tuple;
 
 	InitNonVacuumableSnapshot(snapshot, GlobalVisTestFor(catalog));
-	scan = table_beginscan(catalog, &snapshot, 0, NULL);
+	scan = begin_table_scan(catalog, &snapshot);
 	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
 	{
 		Form_pg_class row = (Form_pg_class) GETSTRUCT(tuple);

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "commands/dbcommands.h"
+#include "utils/lsyscache.h"
 
 #include "base/catalog/instance.h"
 #include "base/node/former_member.h"

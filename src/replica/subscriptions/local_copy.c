@@ -35,6 +35,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "base/util/compat_replication.h"
 #include "base/util/internal_identity.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/registry.h"
@@ -78,9 +79,9 @@ void
 local_copy_set_origin(Oid subid, Oid relid, XLogRecPtr lsn)
 {
 	char	   *name = origin_name(subid, relid);
-	RepOriginId origin = replorigin_by_name(name, true);
+	ReplOriginId origin = replorigin_by_name(name, true);
 
-	if (origin == InvalidRepOriginId)
+	if (origin == InvalidReplOriginId)
 		origin = replorigin_create(name);
 	if (replorigin_get_progress(origin, false) == lsn)
 		return;

@@ -12,6 +12,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_subscription.h"
 #include "catalog/pg_subscription_rel.h"
 #include "commands/dbcommands.h"
@@ -28,6 +29,7 @@
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
+#include "base/util/compat_replication.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
@@ -161,17 +163,18 @@ lock_subscription(const char *name, char **id)
 static WalReceiverConn *
 connect_to_publisher(const Subscription *subscription, char **error)
 {
+	const char *conninfo = SubscriptionConninfo(unconstify(Subscription *, subscription));
 #if PG_VERSION_NUM >= 160000
 	bool		needs_password = subscription->passwordrequired && !superuser_arg(subscription->owner);
 #endif
 
 	load_file("libpqwalreceiver", false);
 #if PG_VERSION_NUM >= 170000
-	return walrcv_connect(subscription->conninfo, true, true, needs_password, subscription->name, error);
+	return walrcv_connect(conninfo, true, true, needs_password, subscription->name, error);
 #elif PG_VERSION_NUM >= 160000
-	return walrcv_connect(subscription->conninfo, true, needs_password, subscription->name, error);
+	return walrcv_connect(conninfo, true, needs_password, subscription->name, error);
 #else
-	return walrcv_connect(subscription->conninfo, true, subscription->name, error);
+	return walrcv_connect(conninfo, true, subscription->name, error);
 #endif
 }
 

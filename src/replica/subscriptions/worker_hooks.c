@@ -22,11 +22,13 @@
 #include "replication/worker_internal.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
+#include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "base/util/compat_replication.h"
 #include "replica/subscriptions/commit_groups.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
@@ -263,7 +265,7 @@ has_changed(Oid catalog)
 static void
 record_transaction(void)
 {
-	XLogRecPtr	lsn = replorigin_session_origin_lsn;
+	XLogRecPtr	lsn = SESSION_ORIGIN_LSN;
 	bool		has_written = TransactionIdIsValid(GetTopTransactionIdIfAny());
 	bool		changes_tables = has_written && has_changed(SubscriptionRelRelationId);
 	bool		changes_switches = has_written && has_changed(SubscriptionRelationId);
@@ -448,7 +450,7 @@ subscription_workers_xact(XactEvent event)
 	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
 		commit_groups_end(event == XACT_EVENT_COMMIT);
 	if (event != XACT_EVENT_PRE_COMMIT)
-		worker.seen_lsn = replorigin_session_origin_lsn;
+		worker.seen_lsn = SESSION_ORIGIN_LSN;
 	else if (worker.has_started)
 		record_transaction();
 	else if (in_quorum_database())

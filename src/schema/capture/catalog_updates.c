@@ -131,7 +131,7 @@ is_updated_here(HeapTuple tuple, Buffer buffer, ItemPointer next)
 int64
 catalog_updates_note(Relation catalog, const EState *query)
 {
-	TableScanDesc scan = table_beginscan(catalog, query->es_snapshot, 0, NULL);
+	TableScanDesc scan = begin_table_scan(catalog, query->es_snapshot);
 	HeapTuple	before;
 	int64		count = 0;
 

@@ -12,6 +12,7 @@
 
 #include "catalog/catalog.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_shdepend.h"
 #include "commands/dbcommands.h"
 #include "miscadmin.h"

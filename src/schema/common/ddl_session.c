@@ -20,6 +20,7 @@
 
 #include "base/node/log_format.h"
 #include "base/util/compat.h"
+#include "base/util/compat_settings.h"
 #include "schema/common/ddl_session.h"
 
 /* Not in the list: an entry without it leaves the replica its own value. */

@@ -21,6 +21,7 @@
 #include "mb/pg_wchar.h"
 #include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
+#include "utils/lsyscache.h"
 
 #include "base/catalog/instance.h"
 #include "base/catalog/own_database.h"

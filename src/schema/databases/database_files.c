@@ -21,6 +21,7 @@
 #include "storage/bufmgr.h"
 #include "storage/fd.h"
 #include "storage/lmgr.h"
+#include "storage/lock.h"
 #include "storage/md.h"
 #include "storage/procsignal.h"
 #include "utils/inval.h"

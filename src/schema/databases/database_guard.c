@@ -14,6 +14,7 @@
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "tcop/utility.h"
+#include "utils/lsyscache.h"
 
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"

@@ -17,6 +17,7 @@
 #include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/backend_status.h"
+#include "utils/lsyscache.h"
 
 #include "base/node/worker_type.h"
 #include "base/util/fixed_settings.h"

@@ -42,6 +42,7 @@
 
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/definitions/named_objects.h"
@@ -152,7 +153,7 @@ add_words_of_text(StatementNames *names, const char *text)
 	/* The user has seen the scanner's messages already. */
 	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE,
 							 true, 0, false);
-	extra.escape_string_warning = false;
+	SILENCE_ESCAPE_WARNINGS(&extra);
 	while ((token = core_yylex(&value, &start, scanner)) != 0)
 	{
 		Word	   *word = add_token(names, extra.scanbuf + start, &value);

@@ -15,7 +15,6 @@
 #include "access/relation.h"
 #include "catalog/index.h"
 #include "catalog/pg_index.h"
-#include "commands/cluster.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
@@ -75,7 +74,7 @@ restore_mark(Marks *marks)
 		if (!get_index_isclustered(index) || !relation_has_replicated_schema(index) ||
 			!relation_has_replicated_schema(marks->table))
 			continue;
-		mark_index_clustered(table, marks->former, true);
+		set_clustered_index(table, marks->former);
 		CommandCounterIncrement();
 		old_context = MemoryContextSwitchTo(marks->context);
 		marks->wanted = lappend_oid(marks->wanted, index);
@@ -164,12 +163,12 @@ replicate_marks(const Marks *marks, bool is_top_level)
 void
 clustered_index_utility(UtilityCall *call)
 {
-	const ClusterStmt *statement = (ClusterStmt *) call->statement->utilityStmt;
+	const RepackStmt *statement = (RepackStmt *) call->statement->utilityStmt;
 	Marks		marks = {CurrentMemoryContext};
 	Marks	   *outer = current;
 	bool		may_write;
 
-	if (!IsA(statement, ClusterStmt) || statement->indexname == NULL || am_apply_worker ||
+	if (!IsA(statement, RepackStmt) || statement->indexname == NULL || am_apply_worker ||
 		creating_extension || quorum_ddl == DDL_LOCAL || !IsTransactionState() ||
 		!in_quorum_database() || !replicated_schemas_exist() ||
 		log_format_is_known_before(LOG_FORMAT_CLUSTER_MARK))

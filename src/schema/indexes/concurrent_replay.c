@@ -154,7 +154,7 @@ replace_by_copy(void *argument)
 	Oid			copy;
 
 	owner_privileges_assume(&saved, table->rd_rel->relowner);
-	copy = index_concurrently_create_copy(table, index, get_rel_tablespace(index), leftover_name(index, "ccnew"));
+	copy = create_unbuilt_index_copy(table, index, leftover_name(index, "ccnew"));
 	owner_privileges_restore(&saved);
 	CommandCounterIncrement();
 	rebuild_index(copy);

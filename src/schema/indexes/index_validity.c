@@ -33,6 +33,7 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
+#include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/ddl_wait.h"
@@ -111,7 +112,7 @@ handle_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 		if (before->is_unique)
 			index_leave_invalid(index, false);
 	}
-	else if (watch->statement == T_VacuumStmt || watch->statement == T_ClusterStmt)
+	else if (watch->statement == T_VacuumStmt || watch->statement == T_RepackStmt)
 		index_leave_invalid(index, true);
 	else if (before->is_unique || watch->statement != T_ReindexStmt || is_for_all)
 		log_valid(watch, before, index);
@@ -190,7 +191,7 @@ can_make_valid(Node *statement)
 		case T_IndexStmt:
 			return ((IndexStmt *) statement)->concurrent;
 		case T_AlterTableStmt:
-		case T_ClusterStmt:
+		case T_RepackStmt:
 		case T_RefreshMatViewStmt:
 		case T_ReindexStmt:
 		case T_TruncateStmt:

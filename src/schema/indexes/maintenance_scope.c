@@ -19,6 +19,7 @@
 #include "tcop/utility.h"
 
 #include "base/node/maintenance.h"
+#include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "transaction/capture/capture.h"
@@ -53,7 +54,7 @@ is_maintenance(Node *statement)
 	{
 		case T_IndexStmt:
 		case T_ReindexStmt:
-		case T_ClusterStmt:
+		case T_RepackStmt:
 			return true;
 		case T_VacuumStmt:
 			return is_vacuum_full((VacuumStmt *) statement);

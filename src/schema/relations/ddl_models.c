@@ -104,7 +104,7 @@ static const char script_query[] =
 	" UNION ALL SELECT 8, 0, format('GRANT SELECT ON pg_temp.%I TO PUBLIC', $2)) AS statements";
 
 static char *
-describe_model(Oid model, const char *name, bits32 options)
+describe_model(Oid model, const char *name, uint32 options)
 {
 	Oid			types[] = {OIDOID, TEXTOID, BOOLOID, BOOLOID, BOOLOID, BOOLOID, BOOLOID};
 	Datum		values[] = {ObjectIdGetDatum(model), CStringGetTextDatum(name),

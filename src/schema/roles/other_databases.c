@@ -31,6 +31,7 @@
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "utils/acl.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -40,6 +41,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/workers.h"
+#include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/wait.h"
 #include "schema/roles/database_properties.h"
@@ -137,7 +139,7 @@ static Subject
 subject_in_catalog(Oid catalog, Snapshot before, Snapshot after)
 {
 	Relation	relation = table_open(catalog, AccessShareLock);
-	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, SnapshotAny);
 	TupleTableSlot *row = table_slot_create(relation, NULL);
 	Subject		subject = SUBJECT_NONE;
 

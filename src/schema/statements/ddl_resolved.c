@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/compat_query.h"
 #include "schema/statements/ddl_resolved.h"
 
 /* The parts of a statement are replaced from left to right. */
@@ -50,7 +51,7 @@ scan_tokens(const char *text)
 	core_yyscan_t scanner = scanner_init(text, &extra, &ScanKeywords, ScanKeywordTokens);
 	List	   *tokens = NIL;
 
-	extra.escape_string_warning = false;	/* the user has seen it */
+	SILENCE_ESCAPE_WARNINGS(&extra);	/* the user has seen it */
 	while (core_yylex(&value, &start, scanner) != 0)
 		tokens = lappend_int(tokens, start);
 	scanner_finish(scanner);

@@ -9,6 +9,8 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "schema/relations/index_choices.h"
 #include "schema/relations/pending_detach.h"
 
@@ -284,7 +286,7 @@ static const StatementKind *const kinds[] = {
 	LOCAL(CopyStmt), LOCAL(TruncateStmt), LOCAL(NotifyStmt),
 
 	/* Maintenance */
-	LOCAL(VacuumStmt), LOCAL(ClusterStmt), LOCAL(ReindexStmt), LOCAL(CheckPointStmt),
+	LOCAL(VacuumStmt), LOCAL(RepackStmt), LOCAL(ReindexStmt), LOCAL(CheckPointStmt),
 
 	/* The state of a session or a transaction */
 	LOCAL(TransactionStmt), LOCAL(LockStmt), LOCAL(ConstraintsSetStmt), LOCAL(VariableSetStmt),
@@ -298,6 +300,8 @@ statement_kind(const Node *statement)
 {
 	size_t		tag = nodeTag(statement);
 
+	if (IS_REPACK_COMMAND(statement))
+		return &refused;
 	return tag < lengthof(kinds) && kinds[tag] != NULL ? kinds[tag] : &refused;
 }
 

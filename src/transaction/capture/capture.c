@@ -39,6 +39,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "base/util/hook_call.h"
 #include "base/util/id_set.h"
 #include "ipc/services/service_changes.h"
@@ -762,11 +763,9 @@ run_changing(QueryCall *call)
 static void
 note_script_targets(const PlannedStmt *plan)
 {
-	ListCell   *cell;
-
-	foreach(cell, plan->resultRelations)
+	foreach_result_relation(index, plan)
 	{
-		Oid			relid = list_nth_node(RangeTblEntry, plan->rtable, lfirst_int(cell) - 1)->relid;
+		Oid			relid = list_nth_node(RangeTblEntry, plan->rtable, index - 1)->relid;
 
 		if (replicated_table_by_relid(relid) != NULL)
 			(void) is_left_to_script(relid);

@@ -31,6 +31,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "transaction/reads/late_barrier.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/replan.h"
@@ -83,10 +84,10 @@ point_write_has_shape(const PlannedStmt *plan)
 
 	if ((plan->commandType != CMD_UPDATE && plan->commandType != CMD_DELETE) || !IsA(plan->planTree, ModifyTable) ||
 		!plan->canSetTag || plan->hasReturning || plan->hasModifyingCTE || plan->subplans != NIL || list_length(plan->relationOids) != 1 ||
-		list_length(plan->resultRelations) != 1 || !IsA(modify->plan.lefttree, IndexScan))
+		RESULT_RELATION_COUNT(plan) != 1 || !IsA(modify->plan.lefttree, IndexScan))
 		return false;
 	scan = (const IndexScan *) modify->plan.lefttree;
-	return scan->scan.scanrelid == (Index) linitial_int(plan->resultRelations) && finds_one_row(scan) &&
+	return IS_RESULT_RELATION(plan, scan->scan.scanrelid) && finds_one_row(scan) &&
 		!contain_volatile_functions((Node *) scan->scan.plan.qual);
 }
 

@@ -44,6 +44,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "base/util/relcache_callbacks.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/read_prediction.h"
@@ -369,8 +370,8 @@ plan_may_read_late(const PlannedStmt *plan)
 		if (item->cacheId == PROCOID && object_may_read(ProcedureRelationId, function_of_hash(item->hashValue), flags))
 			return true;
 	}
-	foreach(cell, plan->resultRelations)
-		if (object_may_read(RelationRelationId, rt_fetch(lfirst_int(cell), plan->rtable)->relid, flags | WRITTEN))
+	foreach_result_relation(index, plan)
+		if (object_may_read(RelationRelationId, rt_fetch(index, plan->rtable)->relid, flags | WRITTEN))
 			return true;
 	return false;
 }

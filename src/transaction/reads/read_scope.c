@@ -42,6 +42,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/util/compat_query.h"
 #include "transaction/reads/large_object_reads.h"
 #include "transaction/reads/read_barrier.h"
 
@@ -251,7 +252,7 @@ insert_reads_replicated_table(const PlannedStmt *plan)
 		RangeTblEntry *entry = lfirst_node(RangeTblEntry, cell);
 
 		index++;
-		if (entry->rtekind == RTE_RELATION && !list_member_int(plan->resultRelations, index) && is_replicated(entry->relid))
+		if (entry->rtekind == RTE_RELATION && !IS_RESULT_RELATION(plan, index) && is_replicated(entry->relid))
 			return true;
 	}
 	return false;
@@ -359,11 +360,10 @@ static bool
 plan_fires_reading_trigger(const PlannedStmt *plan)
 {
 	CmdType		command = is_plain_insert(plan) ? CMD_INSERT : CMD_UNKNOWN;
-	ListCell   *cell;
 
-	foreach(cell, plan->resultRelations)
+	foreach_result_relation(index, plan)
 	{
-		RangeTblEntry *entry = list_nth_node(RangeTblEntry, plan->rtable, lfirst_int(cell) - 1);
+		RangeTblEntry *entry = list_nth_node(RangeTblEntry, plan->rtable, index - 1);
 
 		if (fires_reading_trigger(entry->relid, command))
 			return true;

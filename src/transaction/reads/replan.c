@@ -26,6 +26,7 @@
 #include "utils/inval.h"
 
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "ipc/reads/read_round.h"
 #include "transaction/reads/replan.h"
 
@@ -237,7 +238,7 @@ replan_query(const QueryDesc *query)
 	if (list_length(queries) != (portal != NULL ? list_length(portal->stmts) : 1) ||
 		list_nth_node(Query, queries, position)->commandType == CMD_UTILITY)
 		report_changed_definitions();
-	plan = pg_plan_query(list_nth_node(Query, queries, position), query->sourceText, options, query->params);
+	plan = plan_query(list_nth_node(Query, queries, position), query->sourceText, options, query->params);
 	check_same_shape(query->plannedstmt, plan, portal);
 	if (position == list_length(queries) - 1)
 		known_changes = changes;

@@ -15,6 +15,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "base/util/compat_settings.h"
 #include "base/util/hook_call.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/doom_message.h"
@@ -112,7 +113,7 @@ doom_word_message(ErrorData *error)
 static bool
 errors_are_not_logged(void)
 {
-	return log_min_messages == LOG || log_min_messages > ERROR;
+	return OWN_LOG_MIN_MESSAGES == LOG || OWN_LOG_MIN_MESSAGES > ERROR;
 }
 
 /* Called for each message of any level. */

@@ -67,6 +67,8 @@
 #include "base/node/shmem.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
+#include "base/util/compat_settings.h"
 #include "base/util/conninfo.h"
 #include "base/util/hook_call.h"
 #include "base/util/wait.h"
@@ -560,13 +562,11 @@ writer_end_login(void)
 static void
 check_written_tables(const QueryDesc *query)
 {
-	ListCell   *cell;
-
 	if (!XactReadOnly || !is_single_primary() || transaction_term != NO_LEADER_TERM || session == NULL)
 		return;
-	foreach(cell, query->plannedstmt->resultRelations)
+	foreach_result_relation(index, query->plannedstmt)
 	{
-		RangeTblEntry *entry = list_nth_node(RangeTblEntry, query->plannedstmt->rtable, lfirst_int(cell) - 1);
+		RangeTblEntry *entry = list_nth_node(RangeTblEntry, query->plannedstmt->rtable, index - 1);
 
 		if (replicated_table_by_relid(entry->relid) != NULL)
 			report_not_writer();

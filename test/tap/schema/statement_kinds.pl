@@ -23,6 +23,7 @@ chomp(my $version = `$pg_config --version`);
 # From PostgreSQL 16 on, the tags are in a generated file.
 my ($tag_file) = grep { -e } map { "$headers/nodes/$_" } qw(nodetags.h nodes.h);
 my @tags = code_of($tag_file) =~ /\bT_(\w+Stmt)\b/g;
+s/^ClusterStmt$/RepackStmt/ foreach @tags;    # the table uses the newest name
 cmp_ok(scalar(@tags), '>', 100, "the statements of $version were found");
 
 my @rows = code_of("$FindBin::Bin/../../../src/schema/statements/statement_kinds.c") =~

@@ -304,7 +304,7 @@ static void
 recheck_entry(Relation table, Relation index, IndexInfo *info, EState *estate, ItemPointerData row)
 {
 	TupleTableSlot *slot = table_slot_create(table, NULL);
-	IndexFetchTableData *fetch = table_index_fetch_begin(table);
+	IndexFetchTableData *fetch = begin_index_fetch(table);
 	ItemPointerData newest = row;
 	bool		call_again = false;
 

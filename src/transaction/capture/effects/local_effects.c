@@ -12,6 +12,7 @@
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 
+#include "base/util/compat_replication.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/capture/effects/local_effects.h"
@@ -25,8 +26,8 @@ static int	setval_level = 0;	/* of the subtransaction that has the latest call *
 bool
 local_effects_need_flushed_commit(void)
 {
-	return sends_messages || (replorigin_session_origin != InvalidRepOriginId &&
-							  replorigin_session_origin != DoNotReplicateId);
+	return sends_messages || (SESSION_ORIGIN != InvalidReplOriginId &&
+							  SESSION_ORIGIN != DoNotReplicateId);
 }
 
 pg_attribute_hot int

@@ -33,6 +33,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
+#include "base/util/compat_query.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/keys/certified_keys.h"
@@ -292,7 +293,7 @@ note_query(QueryDesc *query)
 	PlannedStmt *plan = query->plannedstmt;
 	PlanWalk	plan_walk = {
 		.locks_rows = plan->rowMarks != NIL,
-		.writes_rows = plan->resultRelations != NIL,
+		.writes_rows = RESULT_RELATION_COUNT(plan) > 0,
 		.is_serializable = IsolationIsSerializable()
 	};
 

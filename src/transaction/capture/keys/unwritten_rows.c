@@ -27,6 +27,7 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/util/compat.h"
 #include "transaction/capture/keys/row_keys.h"
 #include "transaction/capture/keys/unwritten_rows.h"
 
@@ -138,7 +139,7 @@ evaluate_condition(ExprState *state, ExprContext *context, bool *is_null)
 static void
 watch_condition(ModifyTableState *node, ResultRelInfo *target)
 {
-	OnConflictSetState *conflict = target->ri_onConflict;
+	OnConflictActionState *conflict = target->ri_onConflict;
 	WatchedCondition *condition;
 
 	if (((ModifyTable *) node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE || conflict == NULL ||

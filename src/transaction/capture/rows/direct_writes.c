@@ -29,6 +29,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/compat.h"
 #include "base/util/relation_cache.h"
 #include "transaction/capture/rows/direct_writes.h"
 
@@ -228,7 +229,7 @@ static void
 search_table(Search *search, Relation relation)
 {
 	CommandId	first_command = first_command_of(RelationGetRelid(relation));
-	TableScanDesc scan = table_beginscan(relation, SnapshotAny, 0, NULL);
+	TableScanDesc scan = begin_table_scan(relation, SnapshotAny);
 	HeapTuple	tuple;
 
 	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)

@@ -25,6 +25,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/util/compat.h"
+#include "base/util/compat_settings.h"
 #include "base/util/relcache_callbacks.h"
 #include "ipc/positions/position.h"
 #include "ipc/positions/position_ring.h"

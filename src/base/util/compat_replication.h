@@ -1,0 +1,64 @@
+/*
+ * compat_replication.h
+ *	  The part of compat.h that concerns replication slots, origins and subscriptions.
+ */
+#ifndef QUORUM_COMPAT_REPLICATION_H
+#define QUORUM_COMPAT_REPLICATION_H
+
+#include "postgres.h"
+
+#include "replication/origin.h"
+#include "replication/slot.h"
+#include "storage/proc.h"
+
+/* ---- slots ---- */
+
+/* Of a logical slot's ReplicationSlotPersistentData. */
+#if PG_VERSION_NUM < 160000
+#define SLOT_IS_INVALIDATED(data) (!XLogRecPtrIsInvalid((data)->invalidated_at))
+#else
+#define SLOT_IS_INVALIDATED(data) ((data)->invalidated != RS_INVAL_NONE)
+#endif
+
+/* The process that uses a ReplicationSlot, or 0.  The caller holds the slot's mutex. */
+#if PG_VERSION_NUM < 190000
+#define SLOT_ACTIVE_PID(slot) ((slot)->active_pid)
+#else
+#define SLOT_ACTIVE_PID(slot) \
+	((slot)->active_proc == INVALID_PROC_NUMBER ? 0 : GetPGProcByNumber((slot)->active_proc)->pid)
+#endif
+
+#if PG_VERSION_NUM < 170000
+#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false)
+#elif PG_VERSION_NUM < 190000
+#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false, false, false)
+#else
+#define create_ephemeral_slot(name) ReplicationSlotCreate(name, true, RS_EPHEMERAL, false, false, false, false)
+#endif
+
+/* ---- origins ---- */
+
+/* The origin of this session's changes, and the LSN at which they committed there.  Both are lvalues. */
+#if PG_VERSION_NUM < 190000
+#define ReplOriginId RepOriginId
+#define InvalidReplOriginId InvalidRepOriginId
+#define SESSION_ORIGIN replorigin_session_origin
+#define SESSION_ORIGIN_LSN replorigin_session_origin_lsn
+#else
+#define SESSION_ORIGIN (replorigin_xact_state.origin)
+#define SESSION_ORIGIN_LSN (replorigin_xact_state.origin_lsn)
+#endif
+
+/* ---- publications and subscriptions ---- */
+
+/* From 19 on, a second variant describes one table that the subscriber has chosen from this list. */
+#if PG_VERSION_NUM < 190000
+#define pg_get_publication_tables_a pg_get_publication_tables
+#define F_PG_GET_PUBLICATION_TABLES__TEXT F_PG_GET_PUBLICATION_TABLES
+#endif
+
+#if PG_VERSION_NUM < 190000
+#define SubscriptionConninfo(subscription) ((subscription)->conninfo)
+#endif
+
+#endif							/* QUORUM_COMPAT_REPLICATION_H */
