@@ -69,6 +69,32 @@ $writer->sql('UPDATE t SET u = u WHERE id = 1');
 ok($node->query('SELECT FROM t', timeout => 30)->{ok}, 'a failed CREATE INDEX does not protect its transaction');
 $client->finish;
 
+# Apply queues behind VACUUM FULL, that behind REINDEX, and that waits for a transaction whose COMMIT waits for apply.
+{
+	my ($unrelated, $reindex, $vacuum) = map { WaitingSession->new($node) } 1 .. 3;
+	my $await_waiters = sub {
+		my ($count) = @_;
+		QuorumCluster::wait_until("$count lock waits", sub {
+			$node->sql('SET quorum.read_consistency = local; SELECT count(*) FROM pg_locks WHERE NOT granted') == $count });
+	};
+	$unrelated->run('BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO p VALUES (100)');
+	$reindex->send('REINDEX INDEX CONCURRENTLY t_pkey');
+	$await_waiters->(1);
+	$vacuum->send('VACUUM FULL t');
+	$await_waiters->(2);
+	kill('STOP', $frozen = $node->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum lock watcher'}));
+	$writer->sql('UPDATE t SET u = u WHERE id = 1');
+	$await_waiters->(3);
+	$unrelated->send('COMMIT');
+	QuorumCluster::wait_until('the commit to be chosen', sub { $writer->sql('SELECT count(*) FROM p') == 1 });
+	kill('CONT', $frozen);
+	undef $frozen;
+	is($unrelated->outcome, '00000', 'a committing transaction is not the victim of a deadlock with maintenance');
+	is($vacuum->outcome, '40001', 'the maintenance that blocks apply is');
+	is($reindex->outcome, '00000', 'and the other one finishes');
+	$_->finish foreach $unrelated, $reindex, $vacuum;
+}
+
 # The server looks for a deadlock only once, so it finds none that forms later.
 sub wait_for_check { return QuorumCluster::wait_until('the check', sub { slurp_file($node->logfile) =~ /still waiting for AccessExcl/ }); }
 is(reindex_against('t_u_key', 'UPDATE t SET u = 3 - u', '1h', \&wait_for_check), '00000', 'apply gives way, and REINDEX finishes');

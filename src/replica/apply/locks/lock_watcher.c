@@ -245,6 +245,22 @@ apply_give_way(int maintenance_pid)
 		(void) kill(blocker->pid, SIGINT);
 }
 
+/*
+ * Maintenance that blocks apply deadlocks if it waits for a committing transaction, which waits for apply.
+ * That one can no longer be aborted with a known outcome, and with CONCURRENTLY it may be unrelated.
+ */
+static bool
+maintenance_give_way(int pid, VirtualTransactionId vxid)
+{
+	const Blocker *blocker = follow_blockers(pid, true);
+
+	if (blocker == NULL || !proposal_has_left(blocker->pid))
+		return false;
+	if (grace_period_is_over(blocker->vxid))
+		abort_transaction(pid, vxid, true);
+	return true;
+}
+
 static void
 abort_blocker(int pid, VirtualTransactionId vxid)
 {
@@ -254,7 +270,8 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 	{
 		QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = pid;
 		apply_give_way(pid);
-		free_maintenance(pid);
+		if (!maintenance_give_way(pid, vxid))
+			free_maintenance(pid);
 		return;
 	}
 	abort_transaction(pid, vxid, true);
