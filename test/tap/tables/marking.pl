@@ -266,12 +266,16 @@ succeeds($n1, q{BEGIN; SELECT quorum.replicate('led'); ALTER TABLE led ADD n int
 $cluster->all_show('TABLE led', '1|5', 'on all nodes');
 
 # ---- a member that has not learned of its admission
+$cluster->set_writes('any');
 my $n4 = $cluster->add_instance('n4', conf => "log_statement = all\n");
 $n1->sql(sprintf(q{SELECT quorum.request_membership('early', '%s', '%s', false)}, $n4->peer_conninfo, $n4->sql('SELECT quorum.instance_id()')));
 succeeds($n1, q{SELECT quorum.try_lock('first', '1s')}, 'the first use of locks works beside such a member');
 unlike(PostgreSQL::Test::Utils::slurp_file($n4->logfile), qr/FROM quorum.status WHERE node_name IS NOT NULL/, 'and does not wait for it');
 like(succeeds($n1, q{SELECT quorum.replicate('fine')}, 'a member that was just admitted does not fail a marking'),
 	qr/NOTICE: .*node "early" cannot be reached/, 'it will receive the table later');
+succeeds($n1, $_, "nor does it fail $_")
+  foreach 'ALTER TABLE fine ADD note text', 'TRUNCATE fine', q{SELECT quorum.unreplicate('fine')}, 'CREATE SCHEMA whole',
+  q{SELECT quorum.replicate_schema('whole')}, 'CREATE TABLE whole.t (id int)', 'DROP TABLE whole.t', q{SELECT quorum.unreplicate_schema('whole')};
 $n1->sql(q{SELECT quorum.remove_node('early')});
 
 # ---- a node that joins with rows copies the tables instead of replaying the log
@@ -282,6 +286,9 @@ INSERT INTO flag VALUES (1), (2);
 SQL
 $n4->sql(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', keep_rows => true)},
 	$n4->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')), timeout => 120);
+succeeds($n4, $_, "just after its join, a node can run $_")
+  foreach q{CREATE TABLE prompt (id int PRIMARY KEY); SELECT quorum.replicate('prompt')}, 'ALTER TABLE prompt ADD note text',
+  q{SELECT quorum.unreplicate('prompt')};
 $cluster->all_show($migrated, 'b|3|1|2', 'a new node gets tables that refer to each other');
 is($n4->sql(q{SELECT conname FROM pg_constraint WHERE conrelid = 'flag'::regclass AND contype = 'p'}), 'flag_pkey',
 	'and the names of the constraints for its copy');
