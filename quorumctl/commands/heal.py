@@ -182,14 +182,6 @@ class Rebuild(Join):
         super()._stop_old_server()
 
     def _fill(self, copy: Path, tablespaces: dict[str, Path], wal: Optional[Path]) -> None:
-        """A copy of a donor that lags might be older than the log that is kept for this node."""
-        chosen = self.cluster.on_leader(clusters.status_of)["chosen_index"]
-
-        def check_donor() -> None:
-            if clusters.status_of(self.donor)["applied_index"] < chosen:
-                raise Failure(f"{self.donor.label} has not applied log index {chosen}")
-
-        clusters.retry(check_donor, voters.READY_TIMEOUT_SECONDS)
         self.has_begun_clone = True
         super()._fill(copy, tablespaces, wal)
         staging.write_mark(copy, {**(staging.read_mark(copy) or {}), "is_healing": True})
@@ -235,7 +227,8 @@ class Heal:
 
         return clusters.retry(attempt, TIMEOUT_SECONDS)
 
-    def _check_donor(self, member: Row, plan: Plan) -> None:
+    def _check_donor(self, member: Row, plan: Plan) -> bool:
+        """Returns False if the member is fit to be cloned, but only after it has caught up."""
         with self._reach(member["conninfo"], f'node "{member["node_name"]}"') as node:
             lineage, status = list(discovery.lineage_of(node)), clusters.status_of(node)
             if other_clusters.cluster_id(node) != plan.cluster_id or plan.lineage not in ([], lineage):
@@ -244,11 +237,12 @@ class Heal:
                 raise Failure(f"{node.label} runs PostgreSQL {node.major_version}")
             if status["last_error"]:  # which also shows a quarantined table
                 raise Failure(f"{node.label}: {status['last_error']}")
-            if not node.value("SELECT quorum.is_ready()") or status["applied_index"] < plan.needed_index:
+            if not status["has_quorum"] or status["chosen_index"] < plan.needed_index:
                 raise Failure(f"{node.label} is behind")
+            return bool(node.value("SELECT quorum.is_ready()") and status["applied_index"] >= plan.needed_index)
 
     def _find_donor(self, plan: Plan) -> Row:
-        members, reasons = self._members(plan.others, plan.cluster_id), []
+        members, reasons, lagging = self._members(plan.others, plan.cluster_id), [], []
         _check_majority(members, plan.name)
 
         # A follower bears the load, unless it has any trouble.
@@ -256,10 +250,13 @@ class Heal:
                 bool(each["trouble"]) or "definitions_differ" in (each.get("problems") or []), each["is_leader"])):
             if member["node_name"] != plan.name and member["role"] != "witness" and _is_healthy(member):
                 try:
-                    self._check_donor(member, plan)
-                    return member
+                    if self._check_donor(member, plan):
+                        return member
+                    lagging.append(member)
                 except Failure as failure:
                     reasons.append(str(failure))
+        if lagging:
+            return lagging[0]  # the join waits for it
         raise NotNow("\n".join(["no member can be cloned", *reasons]))
 
     # ---- the plan ----

@@ -112,6 +112,9 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
         members = self.cluster.current_members()
         found = self._classify(members)
         self._check_options(found, members)
+        if found in (Data.NOTHING, Data.OTHER) and not self.arguments.logical:
+            self._wait_for_donor()  # before the checks read its catalogs, and before anything is deleted
+            self.login.all_databases = clusters.replicates_instance(self.donor)
         self._check_cluster(found, members)
         if found != Data.MEMBER:
             loopback.aliases(self.node, self._peers(members))  # refuses before any step

@@ -1,6 +1,7 @@
 """Step 1 of a join: replaces the old data with a base backup or an empty server."""
 
 import contextlib
+import time
 from pathlib import Path
 from typing import Optional
 
@@ -15,8 +16,42 @@ from .state import Data
 
 EMPTY_SERVER_BYTES = 64 * 2**20
 
+# A donor under load is always a little behind, which is not worth a line.
+USUAL_LAG_SECONDS = 3
+DONOR_STALL_SECONDS = 120
+
 
 class DataSteps(Checks):
+    def _wait_for_donor(self) -> None:
+        """The leader may have removed entries that the donor has yet to apply.  A clone would need them."""
+        target = self.cluster.on_leader(clusters.status_of)["chosen_index"]
+        began = advanced_at = time.monotonic()
+        position, is_announced = 0, False
+        while (applied := (status := clusters.status_of(self.donor))["applied_index"] or 0) < target:
+            if applied > position:
+                position, advanced_at = applied, time.monotonic()
+            elif time.monotonic() - advanced_at > DONOR_STALL_SECONDS:
+                raise Failure(f"{self.donor.label} does not catch up, so it cannot be cloned: "
+                              + (status["last_error"] or f"it stays at log index {applied} of {target}"),
+                              'See "quorumctl status", or name another member in --via.')
+            if not is_announced and time.monotonic() - began > USUAL_LAG_SECONDS:
+                is_announced = True
+                if not self.report.step(f"wait until {self.donor.label} has applied log index {target}"):
+                    return
+            time.sleep(standby.POLL_SECONDS)
+
+    def _prepare_donor(self) -> None:
+        """Ends with a donor whose files are at least as new as the beginning of the held log."""
+        self._hold_log()
+        if self.report.dry_run:
+            return
+        self._wait_for_donor()
+        if self.login.all_databases:
+            # Such a node writes its position only now and then, and this call makes it do so.  If the call
+            # fails, the clone is most likely new enough all the same, and the join checks that.
+            with contextlib.suppress(Failure):
+                self.donor.run("SELECT quorum.hold_log(%s)", self.name)
+
     def _retire_standby(self, members: list[Row]) -> Optional[Row]:
         """For a standby whose data is to be deleted.  Returns the slot to drop once it has stopped."""
         server, slot = self.server, self._mark().get("slot")
@@ -126,7 +161,7 @@ class DataSteps(Checks):
             self._undo.mark_irreversible("the old node has been removed from the cluster")
         if not is_logical:
             access.store_password(server, self.login, map(clusters.address_of, members), report)
-            self._hold_log()
+            self._prepare_donor()
         if server.is_running() and report.step("stop the server"):
             self._stop_old_server()
         if slot:

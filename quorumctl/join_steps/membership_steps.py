@@ -78,7 +78,7 @@ class MembershipSteps(JoinState):
                 if is_copying:
                     clusters.show_progress(local, self.report)
                 else:
-                    self.report.progress(f"catching up, at log index {position}")
+                    self.report.progress(status["last_error"] or f"catching up, at log index {position}")
                 time.sleep(standby.POLL_SECONDS)
             slots = local.value("SELECT string_agg(slot_name, ', ') FROM pg_replication_slots"
                                 " WHERE NOT active AND slot_name IN (SELECT object"

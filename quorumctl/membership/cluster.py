@@ -121,6 +121,9 @@ def is_joining(node: Connection) -> bool:
 def show_progress(node: Connection, report: Report) -> None:
     """Of the copy or other long operation that runs on the node."""
     for copy in node.rows("SELECT * FROM quorum.snapshot_progress WHERE phase <> 'done'"):
+        if copy["phase"] == "waiting to retry" and (reason := status_of(node)["last_error"]):
+            report.progress(reason)
+            return
         report.progress(f"{copy['phase']}, {copy['tables_done']} of {copy['tables_total']} tables",
                         (copy["bytes_received"] or 0) / max(copy["bytes_estimated"] or 0, 1))
         return

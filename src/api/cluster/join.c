@@ -23,6 +23,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/inherited_logins.h"
 #include "api/cluster/join.h"
 #include "api/cluster/join_check.h"
 #include "api/cluster/leadership.h"
@@ -257,6 +258,7 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 	}
 	ask_for_membership(leader, identity, wishes, start);
 	refuse_new_adoption(leader, adoption_index);
+	inherited_logins_disable(leader, identity->node_name, identity->conninfo);	/* a refusal changes no role */
 	peer_close(leader);
 }
 
@@ -325,6 +327,16 @@ has_its_role(const NodeStatus *status, uint32 node_id, bool as_voter)
 	return false;
 }
 
+static bool
+awaits_donor(void)
+{
+	char	   *last_error = shmem_last_error();
+	bool		awaits = strncmp(last_error, AWAITED_DONOR_TEXT, strlen(AWAITED_DONOR_TEXT)) == 0;
+
+	pfree(last_error);
+	return awaits;
+}
+
 /* A donor that dies, or a lock there, passes in less time than these attempts take, whose pauses grow to five seconds. */
 static bool
 cannot_copy_tables(void)
@@ -332,7 +344,7 @@ cannot_copy_tables(void)
 	SnapshotProgress progress;
 
 	snapshot_progress_get(&progress);
-	return progress.phase == SNAPSHOT_WAITING && progress.attempts + 1 >= COPIES_TRIED;
+	return progress.phase == SNAPSHOT_WAITING && progress.attempts + 1 >= COPIES_TRIED && !awaits_donor();
 }
 
 static void
@@ -357,7 +369,7 @@ refuse_if_out(const NodeStatus *status, int64 *out_since)
 	char	   *last_error = shmem_last_error();
 	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
 
-	if (!is_removed && (status->role != NODE_STOPPED || last_error[0] == '\0'))
+	if (!is_removed && (status->role != NODE_STOPPED || last_error[0] == '\0' || awaits_donor()))
 		*out_since = monotonic_us();
 	if (is_removed || ms_since(*out_since) >= STOPPED_PATIENCE_MS)
 		ereport(ERROR,
@@ -378,7 +390,9 @@ report_copy(void)
 	snapshot_progress_get(&progress);
 	if (progress.phase == SNAPSHOT_NONE || progress.phase == SNAPSHOT_DONE)
 		return false;
-	if (progress.phase == SNAPSHOT_WAITING)
+	if (progress.phase == SNAPSHOT_WAITING && awaits_donor())
+		ereport(NOTICE, (errmsg_internal("%s", shmem_last_error())));
+	else if (progress.phase == SNAPSHOT_WAITING)
 		ereport(NOTICE,
 				(errmsg("an attempt to copy the tables failed and will be retried"),
 				 errdetail_internal("%s", shmem_last_error())));

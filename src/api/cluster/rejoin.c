@@ -24,6 +24,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "api/cluster/inherited_logins.h"
 #include "api/cluster/join.h"
 #include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
@@ -333,6 +334,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	renames = missed_renames(leader);
 	drops = missed_drops(leader);
 	remove_predecessors(leader, node_name, conninfo);
+	inherited_logins_disable(leader, node_name, conninfo);	/* after leaving, nothing shows that this is a copy */
 	peer_close(leader);
 	leave_to_rejoin();
 	foreach(cell, renames)

@@ -83,6 +83,12 @@ restored_server_start(void)
 }
 
 bool
+restored_server_was_recovered(void)
+{
+	return exists(GUARDED_PATH);
+}
+
+bool
 restored_server_was_guarded(void)
 {
 	char		database[MAXPGPATH] = {0};

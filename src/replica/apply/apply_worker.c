@@ -86,6 +86,7 @@
 #include "replica/resync/instance_copy.h"
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
+#include "replica/resync/snapshot_donor.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "tables/apply_internal.h"
 #include "tables/index_builder.h"
@@ -475,6 +476,8 @@ copy_tables(void)
 	copied = resync_catch_up();
 	state.copies = false;
 	shmem_wake_apply();			/* the log leads on from another index */
+	if (!copied && snapshot_donor_awaited() != NULL)
+		show_error(snapshot_donor_awaited());
 	if (!copied)
 		schedule_retry();
 	return copied;

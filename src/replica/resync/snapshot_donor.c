@@ -12,6 +12,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/wait.h"
 #include "ipc/apply/rows_to_keep.h"
+#include "ipc/proposals/turn.h"
 #include "ipc/status/known_nodes.h"
 #include "replica/resync/snapshot_donor.h"
 
@@ -25,6 +26,9 @@
 /* Since the last copy that succeeded. */
 static uint32 donors_failed = 0;
 static uint32 changes_met = 0;
+
+/* What the last choice is waiting for; empty if nothing. */
+static char awaited[NAMEDATALEN + 80];
 
 /*
  * The donor's transaction is idle while this node compares rows and builds indexes, which must not
@@ -120,6 +124,38 @@ rank_of_donor(const MemberState *member, const NodeStatus *status)
 	return rank;
 }
 
+uint64
+snapshot_donor_least_index(void)
+{
+	return Max(turn_applied_index(), rows_to_keep_pending() ? rows_to_keep_index() : 0);
+}
+
+/* A donor's tables must also lead to where the log is held. */
+static uint64
+needed_index(void)
+{
+	uint64		first_held = pg_atomic_read_u64(&QuorumShmem->snapshot_needed);
+
+	return Max(snapshot_donor_least_index(), first_held > 0 ? first_held - 1 : 0);
+}
+
+typedef enum Readiness
+{
+	DONOR_DOUBTFUL,				/* silent, unhealthy or new itself */
+	DONOR_LAGS,					/* a copy from it would be too old now, but not later */
+	DONOR_READY
+} Readiness;
+
+static Readiness
+readiness_of(const MemberState *member)
+{
+	KnownNode	node;
+
+	if (!find_report(member->node_id, &node) || is_unhealthy(&node.report) || report_says_joining(&node.report))
+		return DONOR_DOUBTFUL;
+	return node.report.applied_index < needed_index() ? DONOR_LAGS : DONOR_READY;
+}
+
 /* Will a short wait tell us more about this member, or make it a better donor? */
 static bool
 is_worth_waiting_for(const MemberState *member)
@@ -128,8 +164,7 @@ is_worth_waiting_for(const MemberState *member)
 
 	if (!find_report(member->node_id, &node))
 		return member->link.state != LINK_DOWN && member->link.state != LINK_REFUSED;
-	return !is_unhealthy(&node.report) && !report_says_joining(&node.report) &&
-		node.report.applied_index < rows_to_keep_index();
+	return readiness_of(member) == DONOR_LAGS;
 }
 
 /* A new node has only just opened its links, and a follower may lack the leader's last entries. */
@@ -152,6 +187,8 @@ await_reports(NodeStatus *status, uint32 own_node_id)
 static bool
 may_be_donor(const MemberState *member, const SnapshotDemand *demand)
 {
+	if (member->node_id == shmem_node_id())
+		return false;
 	if (demand == NULL)
 		return !member->is_witness;
 	for (int i = 0; i < demand->donor_count; i++)
@@ -166,20 +203,47 @@ snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const MemberState *candidates[QUORUM_MAX_MEMBERS];
 	int			ranks[QUORUM_MAX_MEMBERS] = {0};
+	bool		lags[QUORUM_MAX_MEMBERS] = {0};
+	const char *lagging = NULL;
+	bool		has_ready = false;
 	int			count = 0;
 
 	if (rows_to_keep_pending() && donors_failed == 0)
 		await_reports(status, shmem_node_id());
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		ranks[i] = rank_of_donor(&status->members[i], status);
+	{
+		const MemberState *member = &status->members[i];
+
+		/* A demand names its donors, and waits on the one that it gets. */
+		Readiness	readiness = demand == NULL && may_be_donor(member, NULL) ? readiness_of(member) : DONOR_DOUBTFUL;
+
+		ranks[i] = rank_of_donor(member, status);
+		lags[i] = readiness == DONOR_LAGS;
+		has_ready |= readiness == DONOR_READY;
+		if (lags[i])
+			lagging = member->node_name;
+	}
+
+	/*
+	 * If only donors that lag are left, wait for one, because a join gives up after a dozen attempts.  A report
+	 * may be outdated, so the first attempt is made all the same.
+	 */
+	awaited[0] = '\0';
+	if (lagging != NULL && !has_ready && donors_failed > 0)
+	{
+		snprintf(awaited, sizeof(awaited), AWAITED_DONOR_TEXT " \"%s\" to apply log index " UINT64_FORMAT,
+				 lagging, needed_index());
+		pfree(status);
+		return false;
+	}
 	for (int rank = 0; rank < RANK_COUNT; rank++)
 		for (int i = 0; i < status->member_count; i++)
 		{
 			const MemberState *member = &status->members[i];
 
 			/* Failed attempts go round the candidates.  One that is down would only cost a timeout. */
-			if (member->node_id != shmem_node_id() && may_be_donor(member, demand) && ranks[i] == rank &&
+			if (may_be_donor(member, demand) && ranks[i] == rank && !(lags[i] && has_ready) &&
 				(count == 0 || !is_down(member)))
 				candidates[count++] = member;
 		}
@@ -193,6 +257,12 @@ snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 	}
 	pfree(status);
 	return count > 0;
+}
+
+const char *
+snapshot_donor_awaited(void)
+{
+	return awaited[0] != '\0' ? awaited : NULL;
 }
 
 void

@@ -21,8 +21,14 @@ typedef struct Donor
 	char		database[NAMEDATALEN];	/* its name on the donor; empty for the home database */
 } Donor;
 
-/* Prefers a follower.  Returns false if no other member can be a donor. */
+/* Prefers a follower, unless it lags.  Returns false if no other member can be a donor now. */
 extern bool snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand);
+
+/* After that has returned false: the text for last_error if a donor only has to catch up, or else NULL. */
+extern const char *snapshot_donor_awaited(void);
+
+/* The tables that this node copies must be at least at this log index. */
+extern uint64 snapshot_donor_least_index(void);
 
 /* After each attempt; 0 stands for success.  If the donor may be at fault, the next one is tried. */
 extern void snapshot_donor_note_outcome(int sqlerrcode);

@@ -71,6 +71,7 @@ schema_copy_ask(PeerConnection *peer)
 		const char *name = found->rows[i][0];
 
 		schema->begins = true;
+		schema->is_from_donor = true;
 		schema->is_complete = name[0] == '\0' && donor_is_complete(peer);
 		schema->schema_name = found->rows[i][0];
 

@@ -7,7 +7,8 @@
  * creates all roles of the cluster, and most of those that exist here are the same ones;
  * judge_role() tells them apart.
  *
- * Process: apply worker, except for local_roles_describe() and local_roles_leave_out().
+ * Process: apply worker, except for local_roles_describe(), local_roles_leave_out() and
+ * local_roles_warn_no_login().
  *
  * Locks: those of ALTER ROLE ... RENAME; database_state_lock_commits().
  */
@@ -569,6 +570,41 @@ adapt_script_of_tagged_database(List *statements, const SchemaRecord *record)
 	return keep_missing_local_roles(statements);
 }
 
+void
+local_roles_warn_no_login(const char *name)
+{
+	ereport(WARNING,
+			(errmsg("local role \"%s\" of another node cannot log in here", name),
+			 errdetail("The role was copied with that node's data, but is not a role of the cluster."),
+			 errhint("If this node needs the login, set quorum.ddl to \"local\" and run ALTER ROLE ... LOGIN.")));
+}
+
+/* A donor sends a local role for the sake of its objects and privileges, not to let it in. */
+static void
+withhold_logins(const List *statements)
+{
+	ListCell   *cell;
+
+	foreach(cell, statements)
+	{
+		AlterRoleStmt *alter = (AlterRoleStmt *) lfirst_node(RawStmt, cell)->stmt;
+		ListCell   *option_cell;
+
+		if (!IsA(alter, AlterRoleStmt) || OidIsValid(get_role_oid(alter->role->rolename, true)))
+			continue;
+		foreach(option_cell, alter->options)
+		{
+			DefElem    *option = lfirst_node(DefElem, option_cell);
+
+			if (strcmp(option->defname, "canlogin") != 0 || !boolVal(option->arg) ||
+				!is_local_in_script(alter->role->rolename, statements))
+				continue;
+			boolVal(option->arg) = false;
+			local_roles_warn_no_login(alter->role->rolename);
+		}
+	}
+}
+
 static void
 adopt_role(const char *name)
 {
@@ -586,6 +622,8 @@ local_roles_adapt_script(List *statements, const SchemaRecord *record)
 	List	   *own = NIL;
 	ListCell   *cell;
 
+	if (record->is_from_donor)
+		withhold_logins(statements);
 	if (own_database_tag() != 0)
 		return adapt_script_of_tagged_database(statements, record);
 	if (record->is_complete && !database_capture_is_complete())

@@ -28,6 +28,9 @@ extern void local_roles_adapt_statement(DdlStatement *statement);
  */
 extern List *local_roles_adapt_script(List *statements, const SchemaRecord *record);
 
+/* Reports that a donor's local role has lost LOGIN on this node. */
+extern void local_roles_warn_no_login(const char *name);
+
 /* For schema_do_own_work(), after a complete script: drops the roles that it lacks, unless local. */
 extern void local_roles_drop_obsolete(void *script);
 
