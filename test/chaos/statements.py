@@ -421,6 +421,16 @@ STANDALONE = {
         'ALTER TABLE part DETACH PARTITION part1 FINALIZE',
         'DELETE FROM part1 WHERE k / 10 <> 1; '
         'ALTER TABLE part ATTACH PARTITION part1 FOR VALUES FROM (10) TO (20)']),
+    # An interrupted build leaves an invalid index, which the parent's index may adopt.
+    'adopted-index': Kind('part', [
+        'CREATE INDEX CONCURRENTLY IF NOT EXISTS part1_n ON part1 (n)',
+        'CREATE INDEX IF NOT EXISTS part_n ON part (n)',
+        'CREATE INDEX IF NOT EXISTS part_n ON ONLY part (n)',
+        'ALTER INDEX part_n ATTACH PARTITION part1_n',
+        'DROP INDEX IF EXISTS part_n',
+        'ALTER TABLE part DETACH PARTITION part1',
+        'DELETE FROM part1 WHERE k / 10 <> 1; '
+        'ALTER TABLE part ATTACH PARTITION part1 FOR VALUES FROM (10) TO (20)']),
     'vacuum': Kind('', [
         'VACUUM FULL {t}', 'CLUSTER {t} USING {t}_pkey', 'VACUUM (FREEZE) {t}', 'ANALYZE {t}',
         'VACUUM ANALYZE {t}'], setups=ALL_SETUPS),
@@ -436,6 +446,8 @@ MAINTENANCE = {
     'node-vacuum': Kind('', [
         'VACUUM FULL {t}', 'REINDEX TABLE {t}', 'REINDEX TABLE CONCURRENTLY {t}', 'VACUUM {t}',
         'ANALYZE {t}', 'CHECKPOINT'], by_owner=True),
+    'node-reindex': Kind('', [
+        'REINDEX INDEX {t}_i{old}', 'REINDEX INDEX part1_n', 'REINDEX INDEX CONCURRENTLY part1_n'], by_owner=True),
     'second-try': Kind('', [
         'SET statement_timeout = 1{k} ; REINDEX TABLE CONCURRENTLY {t} ; RESET statement_timeout ; ' + rebuild
         for rebuild in ('REINDEX TABLE CONCURRENTLY {t}', 'REINDEX TABLE {t}', 'VACUUM FULL {t}')], by_owner=True),

@@ -37,6 +37,7 @@ typedef struct DdlStatement
 	/* On a replica */
 	List	   *models;			/* ddl_models.c */
 	List	   *checked;		/* ddl_checked.c */
+	List	   *own_validity;	/* origin_validity.c */
 	bool		fills_view;		/* this node must run the query of the new materialized view */
 } DdlStatement;
 

@@ -85,6 +85,11 @@
 	IN_SCRIPT("child")
 #define INHERITED_COLUMNS INHERITED("pg_attribute", "attrelid", "attname") " AND NOT own.attisdropped"
 
+#define PARTITIONED_INDEXES \
+	"SELECT nspname, relname, '' FROM pg_index" IN_SCRIPT("indexrelid") " AND relkind = 'I'"
+#define SET_VALIDITY(value) \
+	"UPDATE pg_index SET indisvalid = " value " WHERE indexrelid = to_regclass(format('%%I.%%I', %L, %L))"
+
 /*
  * A state that a restore does not reproduce.  Both nodes run the query, and the receiver corrects the
  * objects that only the donor has found.
@@ -139,6 +144,10 @@ static const Correction corrections[] = {
 		" WHERE conrelid = to_regclass(format('%%I.%%I', %1$L, %2$L)) AND contype = 'n'"
 	" AND attrelid = conrelid AND attnum = conkey[1] AND concat(%2$L, '_', attname, '_not_null') = %3$L"},
 #endif
+
+	/* A restore derives this from the partitions' indexes, but the server does not follow their later changes. */
+	{"valid partitioned index", PARTITIONED_INDEXES " AND indisvalid", SET_VALIDITY("true")},
+	{"invalid partitioned index", PARTITIONED_INDEXES " AND NOT indisvalid", SET_VALIDITY("false")},
 
 	/* DROP INDEX leaves this, and no statement sets it. */
 	{"replica identity without index",

@@ -52,7 +52,6 @@ typedef struct Watch
 {
 	NodeTag		statement;
 	CommandId	first_command;	/* of the statement, in the current transaction */
-	bool		names_index;	/* it is REINDEX INDEX */
 } Watch;
 
 static Watch *current = NULL;
@@ -87,18 +86,18 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 }
 
 /*
- * The catalog does not show whether a plain index has failed on this node alone, and older releases
- * kept no note of that.  So REINDEX INDEX always counts as a repair.
+ * The catalog does not show whether a plain index has failed on this node alone, but a note does.  That
+ * has the OID from before a REINDEX CONCURRENTLY.  Older releases kept no note.
  */
 static bool
-is_local_repair(const Watch *watch, Oid index)
+is_local_repair(const InvalidIndex *before, Oid index)
 {
 	ListCell   *cell;
 
 	foreach(cell, index_notes(NOTE_INVALIDATED))
-		if (((IndexNote *) lfirst(cell))->object == index)
+		if (((IndexNote *) lfirst(cell))->object == before->index)
 			return true;
-	return watch->names_index || quorum_ddl == DDL_LOCAL || object_is_local(RelationRelationId, index);
+	return quorum_ddl == DDL_LOCAL || object_is_local(RelationRelationId, index);
 }
 
 static void
@@ -116,15 +115,14 @@ handle_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 		index_leave_invalid(index, true);
 	else if (before->is_unique || watch->statement != T_ReindexStmt || is_for_all)
 		log_valid(watch, before, index);
-	else if (!is_local_repair(watch, index))
+	else if (!is_local_repair(before, index))
 	{
-		/* A partitioned index adopts only valid ones, so the nodes would disagree on what ATTACH creates. */
 		index_leave_invalid(index, true);
 		ereport(WARNING,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("index \"%s\" stays invalid, because this node is not the leader", get_rel_name(index)),
 				 errhint("Run REINDEX on the leader. If the index is invalid on this node alone, "
-						 "run REINDEX INDEX here.")));
+						 "set quorum.ddl to \"local\" and run REINDEX here.")));
 	}
 }
 
@@ -218,8 +216,6 @@ validity_utility(UtilityCall *call)
 	}
 	CommandCounterIncrement();
 	watch.first_command = GetCurrentCommandId(false);
-	watch.names_index = watch.statement == T_ReindexStmt &&
-		((ReindexStmt *) call->statement->utilityStmt)->kind == REINDEX_OBJECT_INDEX;
 	current = &watch;
 	PG_TRY();
 	{

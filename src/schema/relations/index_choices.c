@@ -38,6 +38,7 @@
 #include "schema/common/ddl_local.h"
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
+#include "schema/indexes/origin_validity.h"
 #include "schema/indexes/referenced_indexes.h"
 #include "schema/relations/index_choices.h"
 #include "schema/relations/like_copies.h"
@@ -170,6 +171,7 @@ index_choices_note(DdlStatement *statement)
 	int			level;
 	ListCell   *cell;
 
+	origin_validity_note(statement, made);
 	foreach(cell, made)
 		if (has_like || get_rel_relispartition(lfirst_oid(cell)))
 			indexes = lappend_oid(indexes, lfirst_oid(cell));
@@ -360,7 +362,7 @@ list_moves(const List *choices)
 			continue;
 		move->source = parent_of(move->index);
 		move->target = get_relname_relid(choice->parent_name, get_rel_namespace(parent_of(move->table)));
-		if (move->source != move->target && index_state(move->index) == INDEX_VALID)
+		if (move->source != move->target)
 			moves = lappend(moves, move);
 	}
 	return moves;
@@ -438,4 +440,5 @@ index_choices_follow(DdlStatement *statement)
 {
 	if (ddl_record_constant(&statement->record, CONSTANTS_INDEXES, CHOICES_KEY) != NULL)
 		schema_do_own_work(follow_choices, statement);
+	origin_validity_finish(statement);
 }

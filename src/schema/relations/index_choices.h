@@ -9,6 +9,8 @@
  *
  * A generated name also has the names that the columns had when the source index was created.  On a node
  * that has copied the schema since, these are the present ones.
+ *
+ * Both functions also call those of indexes/origin_validity.h that follow the statement.
  */
 #ifndef QUORUM_INDEX_CHOICES_H
 #define QUORUM_INDEX_CHOICES_H

@@ -23,6 +23,7 @@
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/obsolete_indexes.h"
+#include "schema/indexes/origin_validity.h"
 #include "schema/indexes/repeated_reindex.h"
 #include "schema/locks/ddl_locks.h"
 #include "schema/relations/ddl_models.h"
@@ -126,7 +127,7 @@ static const StatementKind *const kinds[] = {
 			   .before = {expect_table}, .after = {ddl_check_parents},
 			   .describe = {ddl_text_of_new_table, ddl_resolve_text, ddl_models_note, like_copies_note,
 			   index_choices_note},
-			   .prepare = {ddl_models_create},
+			   .prepare = {ddl_models_create, origin_validity_assume},
 			   .finish = {ddl_models_drop, index_choices_follow, ddl_replay_missing_copies, like_copies_adapt}),
 
 	/* As a subcommand it comes from IMPORT FOREIGN SCHEMA.  Replicas must not ask the server again. */
@@ -149,7 +150,7 @@ static const StatementKind *const kinds[] = {
 			   .after = {ddl_check_new_parents}, .admit = {pending_detach_check}, .rows = {ddl_rows_after},
 			   .describe = {ddl_resolve_text, index_choices_note},
 			   .adapt = {ddl_adapt_alter_table},
-			   .prepare = {concurrent_replay_step, local_dependents_drop, ddl_checked_begin},
+			   .prepare = {concurrent_replay_step, local_dependents_drop, ddl_checked_begin, origin_validity_assume},
 			   .finish = {ddl_checked_end, index_choices_follow}, .last = {settle_sequence}),
 	REPLICATED(IndexStmt, .relation = offsetof(IndexStmt, relation), .constants = CONSTANTS_INDEXES,
 			   .lock_mode = ShareLock, .is_concurrent = is_concurrent_statement,
@@ -224,7 +225,7 @@ static const StatementKind *const kinds[] = {
 			   .names_replicated = ddl_creates_replicated, .before = {ddl_note_new_owners},
 			   .describe = {ddl_resolve_text, ddl_models_note, like_copies_note, index_choices_note},
 			   .adapt = {ddl_adapt_schema},
-			   .prepare = {ddl_models_create},
+			   .prepare = {ddl_models_create, origin_validity_assume},
 			   .finish = {ddl_models_drop, index_choices_follow, ddl_replay_missing_copies, like_copies_adapt}),
 	REPLICATED(CreateExtensionStmt, .only_if = is_not_pg_quorum, .constants = CONSTANTS_TYPE_OIDS,
 			   .names_replicated = ddl_creates_replicated, .runs_script = true,

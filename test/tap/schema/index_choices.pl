@@ -56,9 +56,21 @@ $leader->sql(q{
 $leader->sql('CREATE TABLE failed (n int); INSERT INTO failed VALUES (1), (1)');
 is($leader->query('CREATE UNIQUE INDEX CONCURRENTLY failed_z ON failed (n)')->{sqlstate}, '23505', 'a build fails');
 $leader->sql(q{CREATE INDEX failed_y ON failed (n); COMMENT ON INDEX failed_z IS 'invalid'});
+
+# A restore would make the first of these partitioned indexes valid, and the second invalid.
+$leader->sql(q{CREATE TABLE stale (n int) PARTITION BY LIST (n); CREATE TABLE stale1 PARTITION OF stale FOR VALUES IN (1);
+	CREATE TABLE stale2 PARTITION OF stale DEFAULT; CREATE INDEX stale_n ON ONLY stale (n);
+	CREATE INDEX stale1_n ON stale1 (n); ALTER INDEX stale_n ATTACH PARTITION stale1_n; DROP TABLE stale2;
+	CREATE TABLE top (n int) PARTITION BY LIST (n); CREATE INDEX top_n ON top ((1 / n));
+	CREATE TABLE middle (n int) PARTITION BY LIST (n); CREATE TABLE leaf PARTITION OF middle DEFAULT;
+	INSERT INTO leaf VALUES (0)});
+$leader->query('CREATE INDEX CONCURRENTLY ON leaf ((1 / n))');
+$leader->sql('DELETE FROM leaf; ALTER TABLE top ATTACH PARTITION middle DEFAULT');
 my $follower = $cluster->add_instance('n2');
 $cluster->join_node($follower, $leader);
 $cluster->wait_applied;
+$cluster->all_show(q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_index JOIN pg_class ON oid = indexrelid
+	WHERE relkind = 'I' AND NOT indisvalid}, 'middle_expr_idx stale_n', 'a copy keeps the validity of partitioned indexes');
 
 sub succeeds
 {

@@ -1,5 +1,5 @@
 # REINDEX on a follower repairs the indexes that are invalid there alone.  One that an interrupted CREATE INDEX
-# CONCURRENTLY has left on all nodes must stay invalid, because a partitioned index adopts only valid ones.
+# CONCURRENTLY has left on all nodes must stay invalid.
 use strict;
 use warnings;
 use FindBin;
@@ -20,15 +20,20 @@ my $invalid = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_index J
 $leader->sql(sprintf(q{CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0);
 	CREATE FUNCTION fragile(int) RETURNS int IMMUTABLE LANGUAGE plpgsql
 		AS 'BEGIN RETURN 1 / ($1 - current_setting(''port'')::int); END';
-	CREATE INDEX failed ON t (fragile(id)); INSERT INTO t VALUES (%1$d, 1); DELETE FROM t WHERE id = %1$d}, $follower->port));
+	CREATE INDEX failed ON t (fragile(id)); CREATE INDEX failed_too ON t (fragile(id));
+	INSERT INTO t VALUES (%1$d, 1); DELETE FROM t WHERE id = %1$d}, $follower->port));
 $leader->query('CREATE INDEX CONCURRENTLY shared ON t ((1 / n))');
 $cluster->wait_applied;
 $follower->query("$local CREATE INDEX CONCURRENTLY own ON t ((2 / n))");
 $leader->sql('UPDATE t SET n = 1');
 $cluster->wait_applied;
-is($follower->sql($invalid), 'failed own shared', 'a follower has three invalid indexes, for different reasons');
+is($follower->sql($invalid), 'failed failed_too own shared', 'a follower has invalid indexes, for three reasons');
 
-foreach my $statement ('REINDEX TABLE t', 'REINDEX SCHEMA public', 'REINDEX DATABASE postgres')
+$follower->sql('REINDEX INDEX CONCURRENTLY failed_too');
+is($follower->sql($invalid), 'failed own shared', 'it can repair one that has failed there concurrently');
+
+foreach my $statement ('REINDEX TABLE t', 'REINDEX SCHEMA public', 'REINDEX DATABASE postgres',
+	'REINDEX INDEX CONCURRENTLY shared', 'REINDEX INDEX shared')
 {
 	like($follower->query($statement)->{stderr}, qr/WARNING: .*index "shared" stays invalid/, "$statement warns");
 	$cluster->all_show($invalid, 'shared', 'and repairs only the others');
@@ -46,8 +51,7 @@ is($leader->query('ALTER TABLE p ATTACH PARTITION t DEFAULT')->{stderr}, '', 'th
 $cluster->wait_applied;
 is($leader->sql('SELECT outcome FROM quorum.verify_schema()'), 'equal', 'and gets the same index on both nodes');
 
-is($follower->query('REINDEX INDEX shared')->{stderr} . $follower->sql($invalid), '', 'an index that is named becomes valid');
-is($leader->query('REINDEX TABLE t')->{stderr}, '', 'the leader can still repair it');
+is($leader->query('REINDEX TABLE t')->{stderr}, '', 'the leader can repair it');
 $cluster->all_show($invalid, '', 'for all nodes');
 
 $leader->sql('CREATE TABLE u (n int); INSERT INTO u VALUES (0)');
