@@ -144,6 +144,15 @@ SELECT * FROM differences((SELECT string_agg(format('ALTER ROLE %I RENAME TO %I'
 SELECT * FROM differences('ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC; ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO PUBLIC;
 						   ALTER DEFAULT PRIVILEGES REVOKE ALL ON FUNCTIONS FROM PUBLIC');
 
+-- default_privileges_do_not_change_what_public_may_do
+CREATE FUNCTION of_public(preparation text) RETURNS TABLE (object text, privileges text) LANGUAGE sql AS $$
+	SELECT object, CASE WHEN value IS NOT NULL THEN substring(value FROM '"=(\w+)/') WHEN property = 'proacl' THEN 'X' END
+	FROM created_by(preparation || '; CREATE EXTENSION pg_quorum') WHERE property IN ('relacl', 'proacl', 'nspacl')
+$$;
+SELECT * FROM of_public('ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC; ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO PUBLIC;
+						 ALTER DEFAULT PRIVILEGES GRANT ALL ON SEQUENCES TO PUBLIC; ALTER DEFAULT PRIVILEGES REVOKE ALL ON FUNCTIONS FROM PUBLIC')
+EXCEPT SELECT * FROM of_public('');
+
 -- a_new_installation_uses_no_operator_of_a_user_and_restores_the_search_path
 BEGIN;
 CREATE FUNCTION my_equals(oid, regclass) RETURNS bool LANGUAGE sql RETURN true;
@@ -166,6 +175,6 @@ CREATE SCHEMA quorum;
 CREATE EXTENSION pg_quorum;
 DROP SCHEMA quorum;
 
-DROP FUNCTION differences, created_by;
+DROP FUNCTION differences, of_public, created_by;
 DROP TABLE updated, released_objects;
 DROP VIEW extension_objects;

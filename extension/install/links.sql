@@ -14,6 +14,12 @@ GRANT EXECUTE ON PROCEDURE quorum.peer_stream(int, text, int, text, int, text, t
 COMMENT ON PROCEDURE quorum.peer_stream(int, text, int, text, int, text, text, text) IS
 	'internal: another node calls it and keeps the connection as a stream of consensus messages';
 
+CREATE FUNCTION quorum.node_identity(OUT cluster_id bigint, OUT is_witness bool)
+	AS 'MODULE_PATHNAME', 'quorum_node_identity' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.node_identity() IS 'internal: the cluster of this node, and whether it is a witness';
+REVOKE ALL ON FUNCTION quorum.node_identity() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_identity() TO quorum_admin, quorum_peer;
+
 CREATE FUNCTION quorum.instance_id() RETURNS text
 	AS 'MODULE_PATHNAME', 'quorum_instance_id' LANGUAGE C STABLE;
 REVOKE ALL ON FUNCTION quorum.instance_id() FROM PUBLIC;

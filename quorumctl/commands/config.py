@@ -261,8 +261,9 @@ def _change_stored(cluster: Cluster, members: list[Row], name: str, value: Optio
     statement = _statement(entry, name, value)
     entry.run("SELECT current_setting(%s)", name)
     stored = value and _as_in_file(entry, name, value)
-    witnesses = [key for key, node in nodes.items()
-                 if not node.value("SELECT quorum.check_config('setting', %s, %s)", name, stored)]
+    without_tables = [key for key, node in nodes.items()
+                      if not node.value("SELECT quorum.check_config('setting', %s, %s)", name, stored)]
+    witnesses = [key for key in without_tables if clusters.is_witness(nodes[key])]
     _pass_on_warnings(nodes, report)
     change = 0
     if report.step(f"store the change of {name} in the cluster"):
@@ -271,6 +272,10 @@ def _change_stored(cluster: Cluster, members: list[Row], name: str, value: Optio
     for reason in unreachable:
         report.warn(f"{reason}\nA data node gets the change when it returns. "
                     "For a witness, run this command again then.")
+    for key in without_tables:
+        if key not in witnesses:
+            report.warn(f"{key} gets the change with its copy of the data, which has not finished")
+            del nodes[key]
 
     changed = {}
     for key, node in nodes.items():

@@ -51,10 +51,11 @@ TIMEOUT_SECONDS = 10
 PROMPT_ATTEMPTS, PAUSE_SECONDS = 3, 3600
 
 BY_HAND = 'To DELETE this server\'s data all the same, use "quorumctl join --rebuild".'
+IN_CONTAINER = "To DELETE this server's data all the same, stop the container and empty its volume."
 
 
 class NotNow(Failure):
-    """The cluster is not fit for a rebuild, which may change in a moment."""
+    """The cluster or the disk is not fit for a rebuild, which may change in a moment."""
 
     code = Exit.REFUSED
 
@@ -121,16 +122,29 @@ def _is_healthy(member: Row) -> bool:
                 and member["trouble"] not in ("stopped", "not applying"))
 
 
-class Rebuild(Join):
-    """A join that deletes nothing unexamined, and records its first irreversible step."""
+class KeepingJoin(Join):
+    """A join that keeps the old data until the new node has caught up, or does not begin.  "run" uses it too."""
 
     def __init__(self, arguments: argparse.Namespace, report: Report, plan: Plan) -> None:
         super().__init__(arguments, report)
         self.plan = plan
-        self.has_begun_clone = False
 
     def _has_old_data(self) -> bool:
         return self.server.identity("node_id") == self.plan.node_id
+
+    def _plan_space(self, members: list[Row], tablespaces: dict[str, Path],
+                    wal: Optional[Path]) -> tuple[bool, bool]:
+        keeps_present, keeps_aside = super()._plan_space(members, tablespaces, wal)
+        if not keeps_present and (self._has_old_data() or not keeps_aside):
+            raise NotNow("the disk has no room to keep the old data beside a clone",
+                         "Make room. " + (IN_CONTAINER if self.plan.is_main_process else BY_HAND))
+        return keeps_present, keeps_aside
+
+
+class Rebuild(KeepingJoin):
+    """A join that deletes nothing unexamined, and records its first irreversible step."""
+
+    has_begun_clone = False
 
     def _classify(self, members: list[Row]) -> Data:
         found = super()._classify(members)
@@ -141,13 +155,6 @@ class Rebuild(Join):
     def _check_may_stop(self) -> None:
         if self.plan.is_main_process and (self.plan.is_witness or self.plan.is_learner):
             raise Refused('after the restart of the container, "run" would make this node a voter with data')
-
-    def _plan_space(self, members: list[Row], tablespaces: dict[str, Path],
-                    wal: Optional[Path]) -> tuple[bool, bool]:
-        keeps_present, keeps_aside = super()._plan_space(members, tablespaces, wal)
-        if not keeps_present and (self._has_old_data() or not keeps_aside):
-            raise Refused("the disk has no room to keep the old data beside a clone", "Make room. " + BY_HAND)
-        return keeps_present, keeps_aside
 
     def _report_losses(self, members: list[Row]) -> None:
         """On every run, because the old server may have been started and used since the last one."""

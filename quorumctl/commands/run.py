@@ -18,6 +18,7 @@ Clients get their login rules only afterwards, so that no commit depends on a si
 
 import argparse
 import contextlib
+import functools
 import gc
 import os
 import signal
@@ -37,7 +38,7 @@ from ..membership.discovery import CLONING, CREATING, RESTORING, UNFINISHED, Ans
 from ..node import declared, restored_config, settings
 from ..node import server as servers
 from ..node.server import Server
-from . import major_upgrade, restore
+from . import heal, major_upgrade, restore
 
 # The other values of UNFINISHED: the founder waits for voters; the data was there before, and must be kept.
 FORMING, JOINING = "form", "join"
@@ -50,6 +51,14 @@ POLL_SECONDS = 1
 LONGEST_PAUSE_SECONDS = 30
 SECONDS_FOR_ANSWERS = 15
 SECONDS_BEFORE_START = 2  # for which silent peers may delay the start of a member
+
+
+def _join_logically(arguments: argparse.Namespace, report: Report) -> Exit:
+    return major_upgrade.UpgradeJoin(arguments, report).run()
+
+
+def _join_for_heal(plan: heal.Plan, arguments: argparse.Namespace, report: Report) -> Exit:
+    return heal.KeepingJoin(arguments, report, plan).run()
 
 
 class Run:
@@ -263,10 +272,14 @@ class Run:
         else:
             # What the copy inherits from the donor's command line is then reset at the next start.
             given[declared.NAMES] = ",".join(dict.fromkeys([*self.settings, *donor.declared_settings]))
+        function: Optional[Callable[[argparse.Namespace, Report], Exit]] = None
+        if is_logical:
+            function = _join_logically
+        elif may_delete and not self._is_empty() and (plan := heal.Plan.read(self.server)):
+            function = functools.partial(_join_for_heal, plan)
         self._call("join", f"--via={db.format_conninfo(donor.via)}",
                    *(["--rebuild"] if may_delete else []), *(["--logical"] if is_logical else []),
-                   *(f"--set={name}={value}" for name, value in given.items()),
-                   function=(lambda *both: major_upgrade.UpgradeJoin(*both).run()) if is_logical else None)
+                   *(f"--set={name}={value}" for name, value in given.items()), function=function)
 
     def _is_formed(self, stage: str) -> bool:
         """The first learner gets its vote from the join of the second, and must stay up for it."""

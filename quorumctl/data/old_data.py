@@ -43,7 +43,7 @@ OF_THE_SERVER = """
 
 def _databases(server: Server, local: Connection, replicated: Optional[str]) -> list[str]:
     return [f"database {name} ({local.value('SELECT pg_size_pretty(pg_database_size(%s::oid))', oid)})"
-            for name, oid in other_databases.names(server, local, replicated or "").items()]
+            for name, oid in other_databases.names(server, local, replicated or "", are_to_be_deleted=True).items()]
 
 
 def lineage(local: Connection) -> tuple[int, ...]:
@@ -68,7 +68,8 @@ def _in_closed_database(local: Connection, oid: int) -> list[str]:
 
 def only_here(server: Server, local: Connection) -> list[str]:
     """What a clone would not bring back to this member."""
-    found = [f"database {name}" for name in other_databases.names(server, local, local.database)]
+    found = [f"database {name}"
+             for name in other_databases.names(server, local, local.database, are_to_be_deleted=True)]
     if clusters.capture_state(local) != "complete" and not clusters.is_witness(local):
         found.append(f"the parts of database {local.database} that are not replicated")
     keeps_unlogged_rows = local.value("SELECT writes FROM quorum.write_mode") != "leader"

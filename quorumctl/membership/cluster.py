@@ -97,16 +97,25 @@ def replicates_instance(node: Connection) -> bool:
                            " AND classoid = 'pg_database'::regclass AND label = 'instance'"))
 
 
+def may_call(node: Connection, function: str) -> bool:
+    """Also false if the node's extension is too old to have it."""
+    return bool(node.value("SELECT has_function_privilege(to_regproc(%s), 'EXECUTE')", function))
+
+
 def is_witness(node: Connection) -> bool:
-    """The role shows that only of a voter.  Of the nodes that know their name, only a witness has no lineage."""
+    """The role shows that only of a voter."""
     try:
         status = status_of(node)
         if status["role"] == "witness" or status["node_name"] is None:
             return bool(status["role"] == "witness")
-        if node.value("SELECT has_function_privilege(to_regproc('quorum.log_lineage'), 'EXECUTE')"):
+        if may_call(node, "quorum.node_identity"):
+            return bool(node.value("SELECT is_witness FROM quorum.node_identity()"))
+
+        # Before extension 1.4: of the nodes that know their name, only a witness has no lineage.
+        if may_call(node, "quorum.log_lineage"):
             return bool(node.value("SELECT cluster_id IS NULL FROM quorum.log_lineage(0)"))
 
-        # A mere peer, as in "quorumctl config", cannot tell a witness from a node that waits for its copy.
+        # A mere peer then cannot tell a witness from a node that waits for its copy.
         return not node.value("SELECT quorum.check_config('setting', 'lock_timeout', '0')")
     except Refused:
         return False

@@ -63,11 +63,13 @@ def refuse_members(server: Server, conninfo: Conninfo, peers: list[Address],
 def cluster_id(node: Connection) -> Optional[int]:
     """Names and addresses prove nothing, because a set-up script gives the same ones again.
 
-    None before extension 1.2, on a witness, and for a role without quorum_admin.
+    None before extension 1.2.  Before 1.4, also on a witness and for a role without quorum_admin.
     """
-    if not node.value("SELECT has_function_privilege(to_regproc('quorum.log_lineage'), 'EXECUTE')"):
-        return None
-    value = node.value("SELECT cluster_id FROM quorum.log_lineage(0)")
+    value = None
+    if clusters.may_call(node, "quorum.node_identity"):
+        value = node.value("SELECT cluster_id FROM quorum.node_identity()")
+    elif clusters.may_call(node, "quorum.log_lineage"):
+        value = node.value("SELECT cluster_id FROM quorum.log_lineage(0)")
     return None if value is None else int(value) % 2**64
 
 
@@ -105,7 +107,7 @@ def _own_members(server: Server, foreign: list[Address]) -> Iterator[Connection]
 
 def refuse_live_voter(server: Server, members: list[Row]) -> None:
     """For a data directory of another cluster than the one to join, which has these members."""
-    # A witness does not name its cluster, but the one that it is linked with knows it.
+    # Before extension 1.4 a witness does not name its cluster, but the one that it is linked with knows it.
     witnesses = [clusters.address_of(member) for member in members
                  if member["role"] == "witness" and member["reachable"]]
     for node in _own_members(server, witnesses):

@@ -26,24 +26,35 @@ HOW_TO_WRITE = ("To make one writable on a node, run in it: BEGIN READ WRITE; "
 OWN_TABLES = ("SELECT count(*) FROM pg_class"
               " WHERE oid >= 16384 AND relkind IN ('r', 'm', 'S') AND relpersistence <> 't'")
 
+# Whatever is in a user's schema, unless an extension has created it; large objects; foreign servers.
+OWN_OBJECTS = """
+    SELECT EXISTS (SELECT FROM pg_depend AS d JOIN pg_namespace AS n ON (n.tableoid, n.oid) = (refclassid, refobjid)
+                   WHERE objid >= 16384 AND classid <> 'pg_extension'::regclass AND nspname !~ '^pg_'
+                       AND (classid, objid) NOT IN (SELECT classid, objid FROM pg_depend WHERE deptype IN ('e', 'i')))
+        OR EXISTS (TABLE pg_largeobject_metadata) OR EXISTS (TABLE pg_foreign_server)"""
 
-def is_unused(server: Server, name: str, allows_connections: bool) -> bool:
+
+def is_unused(server: Server, name: str, allows_connections: bool, is_to_be_deleted: bool) -> bool:
     """For the databases of initdb, to which programs connect in order to manage the server."""
     if name not in ("postgres", "template0", "template1"):
         return False
     if not allows_connections:
-        return True
+        return name == "template0" or not is_to_be_deleted
     with server.connect(name) as local:
-        return not local.value(OWN_TABLES)
+        return not (local.value(OWN_TABLES) or is_to_be_deleted and local.value(OWN_OBJECTS))
 
 
-def names(server: Server, local: Connection, replicated: str) -> dict[str, int]:
-    """With their OIDs.  With "" for the replicated database, the server is no member, and all count."""
+def names(server: Server, local: Connection, replicated: str, are_to_be_deleted: bool = False) -> dict[str, int]:
+    """With their OIDs.  With "" for the replicated database, the server is no member, and all count.
+
+    A database of initdb counts if it has tables.  Before a deletion, it counts unless it is known to be empty.
+    """
     # A connection limit of -2 marks what an interrupted DROP DATABASE has left.
     found = local.databases(f"datname <> %s AND datconnlimit <> -2 AND NOT (%s AND {clusters.HAS_CLUSTERS_LABEL})",
                             replicated, bool(replicated))
     are_open = local.databases("datallowconn")
-    return {name: oid for name, oid in found.items() if not is_unused(server, name, name in are_open)}
+    return {name: oid for name, oid in found.items()
+            if not is_unused(server, name, name in are_open, are_to_be_deleted)}
 
 
 def local_in_instance(node: Connection) -> list[str]:

@@ -60,6 +60,7 @@
 #include "tables/existing_copy.h"
 #include "tables/name_conflicts.h"
 #include "tables/table_definition.h"
+#include "tables/table_dependents.h"
 
 #define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
 
@@ -120,6 +121,27 @@ unfit_reason(Oid relid, const NewTable *new_table, bool may_have_rows)
 
 	relation_close(relation, NoLock);
 	return is_empty ? defined_table_difference(relid, new_table->definition) : pstrdup("The local relation has rows or is not an ordinary table.");
+}
+
+/*
+ * Marking refuses a superuser's copy with rows on the nodes that it reaches.  On another node, an ordinary
+ * role must not get to own that table either, just by choosing its name.  The owner of the extension's
+ * tables may have another name on each node.
+ */
+static void
+protect_superusers_copy(Oid relid, const NewTable *new_table)
+{
+	if (strcmp(new_table->schema_name, "quorum") == 0 || table_dependents_may_drop() ||
+		defined_table_may_lose_rows(relid, new_table->definition) || !superuser_arg(owner_of_relation(relid)) ||
+		OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) || unfit_reason(relid, new_table, true) != NULL)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+			 errmsg("cannot give local table %s to role \"%s\"", qualified_name_of(relid),
+					table_definition_owner(new_table->definition)),
+			 errdetail("Local table %s has rows and belongs to a superuser, but another role's table of that "
+					   "name was marked.", qualified_name_of(relid)),
+			 errhint("Give the table to that role, rename it or empty it, and this node resumes automatically.")));
 }
 
 /*
@@ -252,6 +274,8 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 		return;
 	}
 	is_in_use = OidIsValid(relid) && name_conflict_is_in_use(relid);
+	if (is_in_use && !is_own && (marking == NULL || !list_member_int(marking->checked_nodes, (int) shmem_node_id())))
+		protect_superusers_copy(relid, new_table);
 	name_conflicts_free_part_names(new_table->schema_name, new_table->definition, relid);
 	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own || marking != NULL) : NULL;
 	if (OidIsValid(relid) && reason == NULL)

@@ -16,7 +16,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'rejoin_cluster', 'release_server', 'hold_definition',
-	'local_data',
+	'local_data', 'node_identity',
 	'replicate_tables', 'check_marking',
 	'login_files',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',

@@ -1,6 +1,6 @@
 /*
  * holds_view.c
- *	  The function beneath quorum.log_holds, and what a physical copy asks about the leader's log.
+ *	  The function beneath quorum.log_holds, and what quorumctl asks about a node's identity and log.
  *
  * Runs in client backends, and never waits.
  */
@@ -20,6 +20,7 @@
 
 PG_FUNCTION_INFO_V1(quorum_node_log_holds);
 PG_FUNCTION_INFO_V1(quorum_log_lineage);
+PG_FUNCTION_INFO_V1(quorum_node_identity);
 
 Datum
 quorum_node_log_holds(PG_FUNCTION_ARGS)
@@ -63,5 +64,22 @@ quorum_log_lineage(PG_FUNCTION_ARGS)
 	put_uint64(&row, chosen_log_first_held());
 	put_uint64(&row, turn_chosen_index());
 	put_uint64(&row, lineage.node_id);
+	PG_RETURN_DATUM(row_datum(fcinfo, &row));
+}
+
+/* Unlike the lineage, this is also known on a witness, and before the journal is open. */
+Datum
+quorum_node_identity(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+	NodeIdentity identity;
+
+	if (QuorumShmem == NULL)
+		PG_RETURN_NULL();
+	shmem_get_identity(&identity);
+	if (identity.node_id == 0)
+		PG_RETURN_NULL();
+	put(&row, Int64GetDatum((int64) identity.cluster_id));
+	put(&row, BoolGetDatum(identity.is_witness));
 	PG_RETURN_DATUM(row_datum(fcinfo, &row));
 }

@@ -26,9 +26,11 @@ raise_first_local_object(void)
 	char	   *object;
 
 	worker_begin_transaction();
+
+	/* Several databases are replicated only in single-primary mode, where a failover empties unlogged tables too. */
 	object = internal_query_value(
 		"SELECT kind || ' ' || object FROM quorum.unreplicated_objects"
-		" WHERE kind <> 'database' AND (reason <> 'unlogged' OR pg_relation_size(objid) > 0)"
+		" WHERE kind <> 'database' AND reason <> 'unlogged'"
 		" UNION ALL SELECT 'a quarantined table' FROM quorum.table_health WHERE quarantined_index IS NOT NULL",
 		0, NULL, NULL);
 	if (object != NULL)

@@ -465,7 +465,7 @@ copy_tables(void)
 	/* A witness copies only the log snapshot, and the other two have asked for a logical copy. */
 	if (state.is_witness || is_joining || resync_request_is_pending())
 		clone_wait_end();
-	else if (clone_is_awaited(CLONE_FOR_COMPACTED_LOG))
+	else if (resync_waits_for_request() || clone_is_awaited(CLONE_FOR_COMPACTED_LOG))
 	{
 		show_error("the log that this node needs is no longer kept; see resync_status in quorum.status");
 		schedule_retry();

@@ -67,6 +67,10 @@
 /* Without the rows that are here, and then without the definitions. */
 #define MOST_OTHER_WAYS 2
 
+#define QUARANTINE_OBSTACLE \
+	"it would replace the rows of a quarantined table, and the majority can be wrong. " \
+	"Save those rows, and call quorum.resync()"
+
 #define SLOT_TIMEOUT_MS 5000
 #define MEGABYTE ((int64) 1024 * 1024)
 
@@ -221,8 +225,7 @@ find_obstacle(const Peers *peers)
 		return "no third data node would keep its copy, and the donor may be the damaged one. "
 			"Call quorum.resync() if the donor's data is right";
 	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) != 0)
-		return "it would replace the rows of a quarantined table, and the majority can be wrong. "
-			"Save those rows, and call quorum.resync()";
+		return QUARANTINE_OBSTACLE;
 	if (has_resynchronized_today())
 		return "there was one less than 24 hours ago. Find the cause, and call quorum.resync()";
 	return NULL;
@@ -440,6 +443,17 @@ resync_run(void)
 	return snapshot_copy(&peers.donors);
 }
 
+bool
+resync_waits_for_request(void)
+{
+	/* A copy of the instance that has begun to commit must finish. */
+	if (pg_atomic_read_u32(&QuorumShmem->quarantined_tables) == 0 || instance_copy_is_pending())
+		return false;
+	clone_wait_end();
+	publish("no automatic resync: " QUARANTINE_OBSTACLE, true);
+	return true;
+}
+
 /*
  * Such a node does nothing else until it has copied the tables.  So the attempt also answers a request, which
  * may be what lets it pass a local object.
@@ -451,7 +465,10 @@ resync_catch_up(void)
 
 	runs_request = resync_request_is_pending();
 	if (runs_request)
+	{
 		request = resync_request_get();
+		publish("", false);
+	}
 	table_dependents_begin_attempt(request.may_drop_local_objects);
 	if (!snapshot_copy(NULL))
 		return false;

@@ -35,6 +35,9 @@ extern void resync_after_error(int sqlerrcode, const char *text);
 extern bool resync_catch_up(void);
 extern void resync_after_catch_up_error(int sqlerrcode, const char *text);
 
+/* For a node that lacks the log: true if it must not copy unasked.  quorum.status then says why. */
+extern bool resync_waits_for_request(void);
+
 /* Is a healthy donor in contact?  donor_id 0: any.  For any process. */
 extern bool resync_has_donor(uint32 donor_id);
 

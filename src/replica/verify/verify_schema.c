@@ -148,12 +148,23 @@ read_marked_tables(void)
 {
 	static DefinitionLine heading = {"marked tables", "included", "true", DEFINITION_GENERAL};
 	List	   *lines = list_make1(&heading);
+	List	   *distinct = NIL;
 	ListCell   *cell;
 
 	foreach(cell, list_marked_tables())
 		lines = list_concat(lines, read_and_unlock("", "", lfirst_oid(cell)));
 	definitions_sort(lines);
-	return lines;
+
+	/* Several columns may have the same enum. */
+	foreach(cell, lines)
+	{
+		const DefinitionLine *line = lfirst(cell);
+		const DefinitionLine *last = distinct != NIL ? llast(distinct) : NULL;
+
+		if (last == NULL || strcmp(last->object, line->object) != 0 || strcmp(last->property, line->property) != 0)
+			distinct = lappend(distinct, lfirst(cell));
+	}
+	return distinct;
 }
 
 static void

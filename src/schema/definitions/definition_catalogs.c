@@ -717,6 +717,10 @@ static const Catalog type_parts[] = {
 	{0}
 };
 
+const Catalog marked_enum_catalog = {
+	TypeRelationId, PROPERTIES(PLAIN("name", "typname")), .parts = type_parts
+};
+
 static const Catalog function_parts[] = {
 	{AggregateRelationId,
 		PROPERTIES(REFERENCE("transition function", "aggtransfn", ProcedureRelationId),

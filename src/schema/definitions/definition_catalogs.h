@@ -68,6 +68,9 @@ extern const Catalog relation_parts[];
 /* What all nodes share of a table that quorum.replicate() has marked. */
 extern const Catalog marked_table_catalog;
 
+/* The same for an enum that such a table uses. */
+extern const Catalog marked_enum_catalog;
+
 /* Returns false if the column is null.  *attribute, unless NULL, is set in either case. */
 extern bool catalog_row_value(const CatalogRow *row, const char *column, Datum *value,
 							  Form_pg_attribute *attribute);

@@ -73,7 +73,10 @@ extern List *definitions_of_schema(const char *schema_name, List **names);
 /* A relation with its columns, constraints, indexes, triggers, rules and policies. */
 extern List *definitions_of_relation(Oid relid);
 
-/* The shared parts of a marked table: its name, columns, defaults, constraints and unique indexes. */
+/*
+ * The shared parts of a marked table: its name, columns, defaults, constraints and unique indexes, and the
+ * labels of its enums, once for each use.
+ */
 extern List *definitions_of_marked_table(Oid relid);
 
 /* This node's full description of the objects that another node's lines are about. */

@@ -31,7 +31,9 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
 #include "base/node/log_format.h"
+#include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
@@ -75,6 +77,17 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 					  hash_bytes_extended((unsigned char *) name, strlen(name), 0), table->table_id,
 					  relid);
 	pfree(bytes.data);
+}
+
+/*
+ * A resync copies no labels.  A node that stops at a row with a label that it has missed can commit
+ * nothing through the log, so the type's owner must be able to repeat the change here alone.
+ */
+static bool
+repeats_missed_change(void)
+{
+	return quorum_ddl == DDL_LOCAL && QuorumShmem != NULL &&
+		(pg_atomic_read_u64(&QuorumShmem->snapshot_needed) != 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0);
 }
 
 /* ---- the hook ---- */
@@ -206,6 +219,6 @@ type_utility(UtilityCall *call)
 	if (OidIsValid(relid) && label->oldVal == NULL)
 		label->skipIfNewValExists = true;
 	utility_goes_on(call);
-	if (is_new)
+	if (is_new && !repeats_missed_change())
 		propose_label(type, relid, label);
 }

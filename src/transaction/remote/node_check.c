@@ -123,8 +123,14 @@ may_be_given(const PQconninfoOption *option)
 	static const char *const keywords[] = {"host", "hostaddr", "port", "dbname", "user", "channel_binding", "gssencmode", "connect_timeout",
 		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout"};
 
-	if (superuser() || strncmp(option->keyword, "ssl", strlen("ssl")) == 0)
+	if (superuser())
 		return true;
+
+	/* With a colon, sslkey names an OpenSSL engine, which may be any library.  sslkeylogfile is written to. */
+	if (strcmp(option->keyword, "sslkey") == 0)
+		return strchr(option->val, ':') == NULL;
+	if (strncmp(option->keyword, "ssl", strlen("ssl")) == 0)
+		return strcmp(option->keyword, "sslkeylogfile") != 0;
 	for (int i = 0; i < lengthof(keywords); i++)
 		if (strcmp(option->keyword, keywords[i]) == 0)
 			return strcmp(option->keyword, "host") != 0 || strpbrk(option->val, "/@\\") == NULL;
@@ -164,9 +170,12 @@ check_conninfo(const char *conninfo, const char *parameter)
 	if (has_password)
 		refuse_conninfo(parameter, "The connection string contains a password, which would be stored in the cluster's log.",
 						"Use the password file of the account that runs the server (~/.pgpass) or a client certificate.");
+	if (refused != NULL && strcmp(refused, "sslkey") == 0)
+		refuse_conninfo(parameter, "The connection string names an OpenSSL engine in \"sslkey\".",
+						"Non-superusers can only name a key file, whose path has no colon.");
 	if (refused != NULL)
 		refuse_conninfo(parameter, strcmp(refused, "host") == 0 ? "The connection string specifies a Unix socket." : psprintf("The connection string sets \"%s\".", refused),
-						"Non-superusers can specify only host, hostaddr, port, dbname, user, and options that begin with ssl.");
+						"Non-superusers can specify only host, hostaddr, port, dbname, user, and options that begin with ssl, except sslkeylogfile.");
 	if (!has_host)
 		refuse_conninfo(parameter, "The connection string does not specify a host.",
 						"Add host=... with the address at which the other nodes reach this server.");

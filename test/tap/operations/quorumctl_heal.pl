@@ -82,7 +82,10 @@ sub refusals
 	$n1->sql('CREATE DATABASE blank');
 	QuorumCluster::wait_until('the new database', sub { Healing::answer($n3, 'SELECT 1', 'blank') });
 	locally('CREATE TABLE mine ()', 'blank');
+	$n1->sql('CREATE UNLOGGED TABLE cache AS SELECT 1', 'blank');
 	$n1->sql('ALTER DATABASE blank ALLOW_CONNECTIONS false');
+	is($n1->sql(q{SELECT quorum.local_data(oid) FROM pg_database WHERE datname = 'blank'}), '',
+		'unlogged rows, which a failover would delete, do not count as local data');
 	QuorumCluster::wait_until('it to be closed', sub { !Healing::answer($n3, 'SELECT 1', 'blank') });
 	lose_state($n3);
 	my $identifier = identifier();
@@ -193,6 +196,43 @@ sub fallbacks
 	return Healing::configure($n3, 'quorum.clone_timeout' => undef);
 }
 
+sub quarantine
+{
+	wait_for_cluster();
+	$n1->sql('CREATE TABLE disputed AS SELECT 1 AS v', 'shop');
+	QuorumCluster::wait_until('the table', sub { Healing::answer($n3, 'TABLE disputed', 'shop') });
+	locally(q{SET allow_system_table_mods = on; INSERT INTO quorum.table_health (table_id, quarantined_index, reason)
+		SELECT table_id, 1, 'its rows differ' FROM quorum.tables WHERE table_name = 'disputed'}, 'shop');
+	outlast_retention();
+	Healing::wait_for_status($n3, qr/^no automatic resync: .*quarantined table/);
+	is($n3->sql('SELECT count(*) FROM quorum.snapshot_progress'), 0, 'a node with a quarantined table begins no copy');
+	$n3->ctl_is([ 'resync', $n3->server, 'n3' ], 0, qr/is resynchronized/, 'until it is told to');
+	$n1->sql('DROP TABLE disputed', 'shop');
+	Healing::wait_for_status($n3, qr/^$/);
+	return is_back('after the resync of a quarantined table');
+}
+
+# In a container, "run" does the join after heal has removed the member.
+sub container
+{
+	return unless $has_small_disks;
+	lose_state($n3);
+	interrupt(qr/^keep the log/m);
+	my $ballast = SmallDisk::fill_directory("$n3->{home}/disk");
+	truncate($ballast, (-s $ballast) - 30 * 2**20) or die "$ballast: $!\n";
+	QuorumCluster::wait_until('the old server', sub { $n3->run(qw(pg_ctl -s -w restart -D), $n3->{data}, '-l', $n3->{log})->{status} == 0 });
+	my $identifier = identifier();
+	Lifecycle::stop($n3);
+	my @run = ('run', $n3->as_node, '--peers', join(',', map { $_->address } @machines), '-d', 'app', '--tls', $Machine::tls,
+		'--log', $n3->{log}, '--set', 'listen_addresses=127.0.0.1');
+	like(Lifecycle::kill_at($n3, \@run, qr/Trying again|^delete the data/m), qr/no room to keep the old data.*Trying again/s,
+		'run waits if the room for the old data has gone');
+	is(identifier(), $identifier, 'and keeps that data');
+	unlink($ballast);
+	Healing::until_done($n3);
+	return is_back('once there is room');
+}
+
 sub fail_entry
 {
 	my ($table) = @_;
@@ -257,6 +297,13 @@ sub witness
 	$n2->ctl_is([ $n2->join_through($n1), '--rebuild', '--witness' ], 0, qr/is a witness/, 'n2 becomes a witness');
 	$n1->sql(q{SELECT FROM pg_create_logical_replication_slot('feed', 'test_decoding')}) if $has_slots;
 	lose_state($n2);
+
+	# All databases of a witness are local.
+	$n2->run_or_die($n2->psql($LOCAL, 'postgres'), '-c', 'CREATE FUNCTION mine() RETURNS int RETURN 1', '-c', 'CREATE EXTENSION citext',
+		'-c', 'ALTER DATABASE template1 ALLOW_CONNECTIONS false');
+	$n2->ctl_is([ Healing::command($n2) ], 3, qr/only this node has (?=.*database postgres)(?=.*database template1)/,
+		'a function in postgres stops heal, and so does a closed template1');
+	$n2->run_or_die($n2->psql($LOCAL, 'postgres'), '-c', 'DROP FUNCTION mine', '-c', 'ALTER DATABASE template1 ALLOW_CONNECTIONS true');
 	like(Healing::until_done($n2), qr/^create an empty server.*n2 is a witness and a voter/ms, 'a witness is healed as one');
 
 	lose_state($n3);
@@ -271,7 +318,7 @@ sub witness
 	return $consumer->kill_kill;
 }
 
-my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks failing_entry damaged_journal operator witness');
+my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks quarantine container failing_entry damaged_journal operator witness');
 main->can($_)->() foreach @parts;
 $writes->stop;
 

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 use lib 'test/lib';
+use File::Path qw(remove_tree);
 use Lifecycle;
 use Machine;
 use QuorumCluster;
@@ -91,4 +92,13 @@ is(join(', ', grep { /only voter/ } map { @{ $_->{steps} } } @results), 'make n3
 is($w->sql(q{SELECT leader_name, to_regclass('public.ledger') FROM quorum.status}), 'n3|', 'which the witness has joined without tables');
 $w->ctl_is([ $w->join_through($n3), '--witness' ], 0, qr/w is a witness and a learner until/, 'and in which it waits for a second data node');
 Lifecycle::assert_nothing_lost($writes, 'after the second recovery', $n3);
+
+# ---- The witness of another cluster has taken the name and address of this one's.
+$_->kill9 foreach $n3, $w;
+remove_tree($w->{data});
+my $other = Machine->new('other');
+Lifecycle::init($other, [$w], '--tls', $Machine::tls);
+$w->ctl_is([ $w->join_through($other), '--witness' ], 0, qr/w is a witness/, 'w joins another cluster');
+$n2->start;
+$n2->ctl_is(recover($n2, '--dry-run', '--rebuild'), 0, qr/would make n2 the only voter/, 'it is no survivor, and does not lead n2 there');
 done_testing();

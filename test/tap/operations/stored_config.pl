@@ -6,6 +6,7 @@ use warnings;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, writes => 'leader', database => 1,
 	conf => "quorum.election_timeout = '3s'\nwal_level = replica");
@@ -224,6 +225,27 @@ foreach my $entry ($n1, $n2)
 	ok(run_log([ @read_only, $_ ]), $entry->name . ": default_transaction_read_only $_") foreach 'on', '--reset';
 }
 is($n1->sql('SHOW default_transaction_read_only'), 'off', 'the leader writes again');
+
+# ---- A data node that waits for its copy is no witness.
+if (QuorumCluster::is_long_run())
+{
+	my $late = $cluster->add_instance('late');
+	my $apply;
+	QuorumCluster::wait_until('the apply worker', sub {
+		$apply = $late->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum apply' AND wait_event_type = 'Extension'}) });
+	kill('STOP', $apply);
+	my $join = WaitingSession->new($late);
+	$join->send(sprintf(q{SELECT quorum.join_cluster('late', '%s', via => '%s', as_voter => false)},
+		$late->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')));
+	shows($n2, q{SELECT count(*) FROM quorum.nodes WHERE node_name = 'late'}, 1, 'knows the new node');
+	shows($late, 'SELECT node_name FROM quorum.status', 'late', 'knows its name');
+	like(join('', run_command([ @local, 'lock_timeout', '8min' ])), qr/\A(?!.*late is a witness).*late gets the change with its copy/s,
+		'quorumctl leaves the change to the copy');
+	kill('CONT', $apply);
+	shows($late, 'SHOW lock_timeout', '8min', 'which brings it');
+	$join->finish;
+	$late->stop;
+}
 $_->stop foreach $n1, $n2, $n3, $n4, $witness;
 
 # ---- With single tables, members do not trust each other that far.

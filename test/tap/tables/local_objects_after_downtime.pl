@@ -120,6 +120,8 @@ is($away->sql('TABLE ' . $away->sql("$aside 'busy'")), 'mine', 'and keeps the ro
 # ---- by a resync
 migrate('CREATE SCHEMA shared; CREATE FUNCTION shared.one() RETURNS int RETURN 1', q{SELECT quorum.replicate_schema('shared')},
 	'CREATE TABLE counted (id int PRIMARY KEY, n int DEFAULT shared.one())', q{SELECT quorum.replicate('counted')});
+$_->sql(q{CREATE TYPE mood AS ENUM ('glad')}) foreach $cluster->nodes;
+migrate('CREATE TABLE diary (mood mood PRIMARY KEY)', q{SELECT quorum.replicate('diary')});
 migrate('ALTER TABLE account RENAME n TO m', 'ALTER TABLE account RENAME m TO n', 'ALTER TABLE account ADD extra int');
 $cluster->wait_applied;
 $away->sql(<<'SQL');
@@ -139,6 +141,7 @@ migrate('ALTER TABLE shop ADD region int REFERENCES region');
 migrate('ALTER TABLE account ADD plan int REFERENCES plan', 'ALTER TABLE plan RENAME TO tariff',
 	'ALTER TABLE account RENAME mail TO email', 'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE account RENAME TO customer',
 	'DROP TABLE gone CASCADE', 'ALTER TABLE gap ADD CHECK (v > 0)', 'ALTER TABLE gap RENAME TO bridge', 'INSERT INTO bridge VALUES (1, 5)');
+migrate(q{ALTER TYPE mood ADD VALUE 'sad'}, q{INSERT INTO diary VALUES ('sad')});
 migrate('CREATE OR REPLACE FUNCTION shared.one() RETURNS int RETURN 2 - 1');
 migrate('ALTER TABLE former ADD v int DEFAULT 2', q{SELECT quorum.unreplicate('former')});
 mark_again('price', 'ALTER TABLE price ADD note text; UPDATE price SET cents = 300');
@@ -154,12 +157,14 @@ $cluster->wait_for_leader;
 $away->start;
 reports('local_object_blocks', qr/view (public\.)?numbers depends on column "n"/, 'a resync waits for a view that blocks a new type');
 $away->refuses('a plain resync() does not drop it', 'SELECT quorum.resync()', '2BP01', qr/numbers.*drop_local_objects/);
+my $repeated = $away->query(q{SET quorum.ddl = 'local'; ALTER TYPE mood ADD VALUE 'sad'}, timeout => 60);
+ok($repeated->{ok}, 'the waiting node can add a label that it has missed') or diag($repeated->{stderr});
 my $result = $away->query('SELECT quorum.resync(drop_local_objects => true)', timeout => 60);
 ok($result->{ok}, 'drop_local_objects gets past it') or diag($result->{stderr});
 like($result->{stderr}, qr/dropped local objects: view public.numbers, view public.more_numbers, view public.gones$/m,
 	'and names what it has dropped');
 catch_up();
-same_table($_, "$_ has the donor's definition and rows") foreach qw(customer tariff price bridge late counted);
+same_table($_, "$_ has the donor's definition and rows") foreach qw(customer tariff price bridge late counted diary);
 same_table('shop', 'a new foreign key does not follow a local table that had the name of its parent');
 is($away->sql('TABLE mails'), 'a', 'the view of a renamed column is kept');
 is($away->sql($kept), '300|by_cents|t|cheap|price', 'so are the local objects of a table that was marked again');

@@ -17,13 +17,15 @@ sub differences
 }
 
 # PostgreSQL prints the expression with IN in another way once it has read its own text, as the follower does.
+$_->sql(q{CREATE TYPE size AS ENUM ('small', 'large')}) foreach $leader, $follower;
 $leader->sql(q{
 	CREATE TABLE region (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY);
+	CREATE TABLE shirt (id int PRIMARY KEY, sizes size[]); CREATE TABLE shoe (id int PRIMARY KEY, sizes size[]);
 	CREATE TABLE account (id serial PRIMARY KEY, gone int, region int REFERENCES region, name text COLLATE "C" UNIQUE,
 		kind varchar(9) DEFAULT 'a' CHECK (kind IN ('a', 'b')), total int NOT NULL, twice int GENERATED ALWAYS AS (2 * total) STORED);
 	ALTER TABLE account DROP gone, ADD CONSTRAINT small CHECK (total BETWEEN 0 AND 9 AND id > 0);
 	CREATE UNIQUE INDEX by_total ON account (total) WHERE kind <> 'b'});
-$leader->replicate($_) foreach 'region', 'account';
+$leader->replicate($_) foreach qw(region account shirt shoe);
 $cluster->wait_applied;
 is(differences(), 'equal||||', 'a copy that marking has created is equal');
 
@@ -56,6 +58,8 @@ foreach my $case (
 	[ 'pg_constraint', q{conname = 'account_region_fkey'}, q{confdeltype = 'c'}, q{confdeltype = 'a'},
 		'table constraint account_region_fkey on public.account|definition|'
 		  . 'FOREIGN KEY region REFERENCES public.region id ON DELETE CASCADE|FOREIGN KEY region REFERENCES public.region id' ],
+	[ 'pg_enum', q{enumlabel IN ('large', 'huge')}, q{enumlabel = 'huge'}, q{enumlabel = 'large'},
+		"type public.size|position of 'huge'|2|\ndiffers|type public.size|position of 'large'||2" ],
 	[ 'pg_index', q{indexrelid = 'by_total'::regclass}, 'indisunique = false', 'indisunique = true',
 		'index public.by_total|exists||true' ])
 {

@@ -236,7 +236,7 @@ $n1->refuses('one error lists all missing objects', q{SELECT quorum.replicate_ta
 is($n1->sql(q{SELECT count(*) FROM quorum.tables WHERE table_name = 'fine'}), '0', 'and none of the tables is marked');
 
 # ---- a node that is down
-foreach my $table (qw(same forced other))
+foreach my $table (qw(same forced other guessed))
 {
 	everywhere("CREATE TABLE $table (id int PRIMARY KEY); INSERT INTO $table VALUES (1); CREATE VIEW ${table}_ids AS TABLE $table");
 }
@@ -246,6 +246,8 @@ $n3->stop;
 $n1->sql(q{SELECT quorum.replicate('same'); INSERT INTO same VALUES (2)});
 $n1->sql(q{SELECT quorum.replicate_tables('{forced}', overwrite => true)});
 $n1->sql(q{SELECT quorum.replicate('other'); INSERT INTO other VALUES (2)});
+$_->sql('CREATE ROLE guesser; ALTER TABLE guessed OWNER TO guesser') foreach $n1, $n2;
+$n1->sql(q{SELECT quorum.replicate('guessed'); INSERT INTO guessed VALUES (2)});
 $n3->start;
 my $problem = q{SELECT detail FROM quorum.problems WHERE node_name = 'n3' AND problem = 'copy_differs'};
 QuorumCluster::wait_until('the problem to be reported', sub { $n1->sql($problem) ne '' });
@@ -253,9 +255,17 @@ like($n1->sql($problem), qr/"public\.other"/, 'a node that comes back with other
 is($n3->sql(q{SET quorum.read_consistency = 'local';
 	SELECT (SELECT sum(id) FROM same_ids), (SELECT sum(id) FROM forced_ids), (SELECT sum(id) FROM other_ids)}),
 	'3|1|8', 'it has accepted equal rows and an overwrite, and keeps the other rows');
-$n3->sql(q{SET quorum.read_consistency = 'local'; DELETE FROM other});
+$n3->sql(q{SET quorum.read_consistency = 'local'; CREATE ROLE guesser; DELETE FROM other});
+my $blocker = q{SELECT detail FROM quorum.problems WHERE node_name = 'n3' AND problem = 'local_object_blocks'};
+my $owner = q{SELECT tableowner = 'guesser' FROM pg_tables WHERE tablename = 'guessed'};
+QuorumCluster::wait_until('the next marking', sub { $n1->sql($blocker) ne '' || $n3->sql($owner) eq 't' });
+like($n1->sql($blocker), qr/public\.guessed has rows and belongs to a superuser/, "it stops at a superuser's copy with equal rows");
+$n3->refuses('a resync does not hand that over either', 'SELECT quorum.resync()', '2BP01', qr/guessed/);
+is($n3->sql($owner), 'f', 'the table keeps its owner');
+$n3->sql('ALTER TABLE guessed OWNER TO guesser');
 QuorumCluster::wait_until('the problem to go', sub { $n3->sql('SELECT last_error FROM quorum.status') . $n1->sql($problem) eq '' });
 $cluster->all_show('SELECT sum(id) FROM other_ids', 3, 'it resumes when the table is empty');
+$cluster->all_show('SELECT sum(id) FROM guessed_ids', 3, 'and the other one has the right owner');
 
 # ---- in single-primary mode a streaming worker confirms DDL, but cannot get past the lock on a copy
 $cluster->set_writes('leader');

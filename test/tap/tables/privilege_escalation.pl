@@ -163,6 +163,7 @@ my ($conninfo, $via) = ($outside->peer_conninfo, $first->peer_conninfo(user => '
 foreach my $case (
 	[ 'settings', "$conninfo options=''-c search_path=open''", $via, qr/The connection string sets "options"/ ],
 	[ 'a service file', "$conninfo service=other", $via, qr/The connection string sets "service"/ ],
+	[ 'an OpenSSL engine', "$conninfo sslmode=disable sslkey=none:key", $via, qr/names an OpenSSL engine/ ],
 	[ 'a Unix socket', "$socket_of_outside$sockets", $via, qr/Unix socket/ ],
 	[ 'an abstract Unix socket', $conninfo, "$socket_of_outside\@$sockets", qr/Unix socket/ ])
 {
