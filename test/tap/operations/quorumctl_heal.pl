@@ -203,10 +203,10 @@ sub quarantine
 	QuorumCluster::wait_until('the table', sub { Healing::answer($n3, 'TABLE disputed', 'shop') });
 	locally(q{SET allow_system_table_mods = on; INSERT INTO quorum.table_health (table_id, quarantined_index, reason)
 		SELECT table_id, 1, 'its rows differ' FROM quorum.tables WHERE table_name = 'disputed'}, 'shop');
-	outlast_retention();
+	Healing::outlast_retention($n3, $n1, $n2);    # n3 no longer counts as healthy
 	Healing::wait_for_status($n3, qr/^no automatic resync: .*quarantined table/);
 	is($n3->sql('SELECT count(*) FROM quorum.snapshot_progress'), 0, 'a node with a quarantined table begins no copy');
-	$n3->ctl_is([ 'resync', $n3->server, 'n3' ], 0, qr/is resynchronized/, 'until it is told to');
+	is($n3->run($n3->psql('SELECT quorum.resync()'))->{status}, 0, 'until it is told to');
 	$n1->sql('DROP TABLE disputed', 'shop');
 	Healing::wait_for_status($n3, qr/^$/);
 	return is_back('after the resync of a quarantined table');
