@@ -181,8 +181,13 @@ def for_joiner(server: Server, donor: Connection, node: Address) -> Settings:
         general = [item for item in split(listeners) if item in (*WILDCARDS, "localhost")]
         wanted["listen_addresses"] = _with_listener(",".join(general), node)
     for name in CAPACITY:
-        wanted[name] = str(max(int(wanted.get(name) or server.setting(name)),
-                               int(donor.setting(name))))
+        needed = int(donor.setting(name))
+
+        # From PostgreSQL 19 on, the same lock table takes twice the value.
+        if name == "max_locks_per_transaction" and \
+                donor.major_version < 19 <= int(server.setting("server_version_num")) // 10000:
+            needed *= 2
+        wanted[name] = str(max(int(wanted.get(name) or server.setting(name)), needed))
     if donor.setting("wal_level") == "logical":
         wanted["wal_level"] = "logical"
     wanted.update(of_pg_quorum(donor))

@@ -27,6 +27,15 @@
 #define OWN_LOG_MIN_MESSAGES (log_min_messages[MyBackendType])
 #endif
 
+/*
+ * Before 19, the lock table grows into spare shared memory.  From 19 on it has a fixed size, and
+ * max_locks_per_transaction must be twice as high for the same capacity, as its default is.
+ */
+#define LOCK_TABLE_IS_FIXED (PG_VERSION_NUM >= 190000)
+
+/* Whether standard_conforming_strings can be turned off. */
+#define HAS_NONSTANDARD_STRINGS (PG_VERSION_NUM < 190000)
+
 extern struct config_generic **all_settings(int *count);
 
 /* A built-in setting, which must exist. */

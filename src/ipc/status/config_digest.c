@@ -11,6 +11,7 @@
 #include "utils/formatting.h"
 
 #include "base/node/config.h"
+#include "base/util/compat_settings.h"
 #include "base/util/wait.h"
 #include "ipc/status/config_digest.h"
 #include "ipc/status/known_nodes.h"
@@ -100,6 +101,12 @@ config_digest_is_other(const char *name)
 		if (pg_strcasecmp(digest_items[i].name, name) == 0)
 			return false;
 	return !setting_belongs_to_machine(name);
+}
+
+uint32
+config_digest_limit_unit(const char *name)
+{
+	return LOCK_TABLE_IS_FIXED && strcmp(name, "max_locks_per_transaction") == 0 ? 2 : 1;
 }
 
 void
@@ -337,7 +344,9 @@ compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *lead
 		if (digest_items[i].kind != kind || !item_differs(i, own, leader) || is_pending(pending, name))
 			continue;
 		if (kind == PROBLEM_LIMIT_IS_LOWER)
-			add_name(names, psprintf("%s = %u (leader: %u)", name, own->values[i], leader->values[i]));
+			add_name(names, psprintf("%s = %u (leader: %u)", name,
+									 own->values[i] * config_digest_limit_unit(name),
+									 leader->values[i] * config_digest_limit_unit(name)));
 		else if (!have_meanings(own, leader))
 			add_name(names, name);
 		else if (kind == PROBLEM_LOGIN_RULES_DIFFER)

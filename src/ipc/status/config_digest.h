@@ -80,6 +80,9 @@ extern bool setting_belongs_to_machine(const char *name);
 extern bool setting_is_overridable(const char *name);	/* it does, but the cluster can store a default */
 extern bool config_digest_is_other(const char *name);	/* it is compared, but is no item */
 
+/* A digest has a limit's value divided by this, so that it means the same on all major versions. */
+extern uint32 config_digest_limit_unit(const char *name);
+
 extern void config_digest_publish(const ConfigDigest *digest);
 extern void config_digest_get(ConfigDigest *digest);
 

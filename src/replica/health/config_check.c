@@ -289,7 +289,8 @@ read_files(void)
 		const DigestItem *item = &digest_items[i];
 
 		if (item->kind == PROBLEM_LIMIT_IS_LOWER)
-			digest.values[i] = (uint32) pg_strtoint32(GetConfigOption(item->name, false, false));
+			digest.values[i] = (uint32) pg_strtoint32(GetConfigOption(item->name, false, false)) /
+				config_digest_limit_unit(item->name);
 		else if (item->kind == PROBLEM_SETTINGS_DIFFER)
 			digest.values[i] = checksum_of_setting(item->name, &sources);
 	}

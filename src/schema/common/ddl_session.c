@@ -282,9 +282,26 @@ assume_times(const DdlRecord *record)
 	ParallelWorkerNumber = own_number;
 }
 
+/* The statement would run, and store other strings than the origin has. */
+static void
+refuse_nonstandard_strings(const DdlRecord *record)
+{
+	if (HAS_NONSTANDARD_STRINGS || record->statement == NULL || strchr(record->statement, '\\') == NULL)
+		return;
+	for (int i = 0; i < list_length(record->settings); i += 2)
+		if (strcmp(list_nth(record->settings, i), "standard_conforming_strings") == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("PostgreSQL %s cannot run a statement with standard_conforming_strings off",
+							PG_MAJORVERSION),
+					 errdetail("The statement comes from an older version, and contains a backslash."),
+					 errhint("Turn that setting on before the upgrade, and write such strings as E'...'.")));
+}
+
 void
 ddl_session_assume(const DdlRecord *record, Oid role)
 {
+	refuse_nonstandard_strings(record);
 	for (int i = 0; i < lengthof(known_settings); i++)
 		assume_setting(record, known_settings[i].name, known_settings[i].value, role);
 

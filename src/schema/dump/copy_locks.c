@@ -11,14 +11,15 @@
 #include "storage/lock.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/util/compat_settings.h"
 #include "base/util/internal_query.h"
 #include "schema/dump/copy_locks.h"
 
 /*
- * The lock table has room for two holders of each lock, and can use spare shared memory.  So one
- * transaction gets more than the nominal size, and a copy that fits into that must not be refused.
+ * The lock table has room for two holders of each lock, and may be able to use spare shared memory.
+ * Then one transaction gets more than the nominal size, and a copy that fits must not be refused.
  */
-#define USABLE_PERCENT 140
+#define USABLE_PERCENT (LOCK_TABLE_IS_FIXED ? 100 : 140)
 
 /* Counts the objects that a query lists, with all that DROP would take along without CASCADE. */
 static char *

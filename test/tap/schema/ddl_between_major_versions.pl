@@ -116,6 +116,16 @@ foreach my $case (SchemaCases::all())
 	  foreach @checks;
 }
 
+# PostgreSQL 19 would read the two backslashes as two.
+if ($old->sql('SHOW server_version_num') < 190000 && $new->sql('SHOW server_version_num') >= 190000)
+{
+	my $legacy = 'SET escape_string_warning = off; SET standard_conforming_strings = off';
+	like($old->query("$legacy; COMMENT ON TABLE parent IS 'a\\\\b'")->{stderr},
+		qr/ERROR: .*standard_conforming_strings off/s, 'a backslash that the newer version would misread is refused');
+	run_on($old, "$legacy; COMMENT ON TABLE parent IS 'plain'");
+	is($new->sql(q{SELECT obj_description('parent'::regclass)}), 'plain', 'other statements of such a session arrive');
+}
+
 assert_equal_definitions($old, 'after all migrations');
 
 # What only the newer version can do is refused, also where the statement itself runs on both.
