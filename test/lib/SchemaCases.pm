@@ -21,6 +21,7 @@ use strict;
 use warnings;
 
 use File::Basename qw(dirname);
+use QuorumCluster;
 
 # SCHEMA_CASES=3|17 in the environment leaves the others out.
 sub all
@@ -43,6 +44,11 @@ sub _read
 		if ($line =~ /^-- everywhere: (.*)/) { push @{ $case{everywhere} }, $1; }
 		elsif ($line =~ /^-- same: (.*)/) { push @{ $case{checks} }, { query => $1 }; }
 		elsif ($line =~ /^-- is: (.*)/) { $case{checks}[-1]{is} = $1; }
+		elsif ($line =~ /^-- before (\d+): (.*)/)
+		{
+			my ($version, $statements) = ($1, $2);
+			push @script, $statements if QuorumCluster::server_version() < $version;
+		}
 		else { push @script, $line; }
 	}
 	$case{script} = join("\n", @script);

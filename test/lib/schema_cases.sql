@@ -2,6 +2,7 @@
 --
 -- A case has a schema of its own, c1, c2 …, which is replicated when it begins, and a session of its own on the leader.  "everywhere:" is run on each node first, since
 -- roles are each node's own.  "same:" is a query whose answer must be the same on all nodes, and "is:" says what it must be.
+-- "before 19:" is a line of the script for older versions of PostgreSQL alone.
 
 -- case 1: DDL, rows and the version table in one transaction, as migrations do; part of it rolled back to a savepoint
 SET search_path = c1; CREATE TABLE issues (id serial PRIMARY KEY, t text); CREATE TABLE versions (v text PRIMARY KEY); INSERT INTO issues (t) VALUES ('a'), ('b');
@@ -44,7 +45,7 @@ CREATE TABLE c5.p (i int) PARTITION BY LIST (i); CREATE TABLE c5.p1 PARTITION OF
 -- case 6: the text means something else under other settings
 CREATE TABLE c6.src AS SELECT '01/02/2020'::text AS d, '\x41ff'::bytea AS b, '2020-01-01 00:00'::timestamp AS ts;
 SET DateStyle = 'ISO, DMY'; SET TimeZone = 'Asia/Tokyo'; SET IntervalStyle = 'sql_standard'; SET bytea_output = 'escape'; SET transform_null_equals = on; SET array_nulls = off;
-SET escape_string_warning = off; SET standard_conforming_strings = off;
+-- before 19: SET escape_string_warning = off; SET standard_conforming_strings = off;
 CREATE TABLE c6.t (a date DEFAULT '01/02/2020'::date, b timestamptz DEFAULT '2020-01-01 00:00', c interval DEFAULT '-1 02:03'::interval, d text DEFAULT 'x\\y', e int CHECK (e = NULL), f text[] DEFAULT '{NULL}'::text[]);
 ALTER TABLE c6.src ALTER d TYPE date USING d::date, ALTER b TYPE text USING b::text, ALTER ts TYPE timestamptz; INSERT INTO c6.t DEFAULT VALUES;
 -- same: SELECT s, t FROM c6.src s, c6.t t

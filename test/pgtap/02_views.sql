@@ -83,7 +83,8 @@ SELECT is((SELECT count(*) FROM quorum.position), 1::bigint, 'quorum.position ha
 SELECT throws_ok('INSERT INTO quorum.position VALUES (false, 1)', '23514', NULL, 'and can have no other kind of row');
 SELECT results_eq('SELECT node_name, is_voter, is_leader, reachable, lag_entries FROM quorum.nodes',
 	$$VALUES ('n1', true, true, true, 0::bigint)$$, 'quorum.nodes knows the node');
-SELECT results_eq($$SELECT role, trouble, last_error, lag_time, server_version = split_part(current_setting('server_version'), ' ', 1) FROM quorum.nodes$$,
+SELECT results_eq($$SELECT role, trouble, last_error, lag_time,
+		server_version = format('%s.%s', n / 10000, n % 10000) FROM quorum.nodes, CAST(current_setting('server_version_num') AS int) AS n$$,
 	$$VALUES ('leader', NULL, NULL, '0'::interval, true)$$, 'and how it is');
 SELECT is((SELECT version FROM quorum.nodes), (SELECT default_version FROM pg_available_extensions WHERE name = 'pg_quorum'), 'with the version of the extension');
 SELECT ok((SELECT conninfo LIKE '%user=quorum_link%' FROM quorum.nodes), 'and shows its conninfo');

@@ -50,7 +50,7 @@ Datum
 bypass_delete(PG_FUNCTION_ARGS)
 {
 	Relation	table = table_open(PG_GETARG_OID(0), RowExclusiveLock);
-	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	TableScanDesc scan = table_beginscan_strat(table, GetActiveSnapshot(), 0, NULL, true, true);
 	HeapTuple	tuple;
 	bool		is_null;
 

@@ -103,7 +103,7 @@ static void
 make_writeset(StringInfo buffer, Relation relation)
 {
 	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	TableScanDesc scan = table_beginscan(relation, GetActiveSnapshot(), 0, NULL);
+	TableScanDesc scan = table_beginscan_strat(relation, GetActiveSnapshot(), 0, NULL, true, true);
 	TableSum	sum = {0};
 	uint32		changes = 9;
 

@@ -10,6 +10,7 @@ use SlotReader;
 use Test::More;
 
 QuorumCluster::skip_all_before(18);
+ClusterSlots::skip_all_if_unsupported();
 
 my $cluster = QuorumCluster->new(nodes => 2, conf => $ClusterSlots::conf . "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;

@@ -109,7 +109,7 @@ $n2->sql(q{ALTER SUBSCRIPTION s SKIP (lsn = '} . fail_on(-1) . q{')});
 lead($n3);
 wait_for($n3, 'SELECT subenabled, subskiplsn > $$0/0$$ FROM pg_subscription', 'f|t');
 $n3->sql('ALTER SUBSCRIPTION s ENABLE');
-wait_for($n1, 'SELECT skip_lsn FROM quorum.subscription', '0/0');
+wait_for($n1, q{SELECT skip_lsn = '0/0' FROM quorum.subscription}, 't');
 my $failed_at = fail_on(-2);
 
 # This fails until the worker has released the origin, which is the last thing that it does.

@@ -103,7 +103,7 @@ $third->refuses('storage that has no room for long values', 'ALTER TABLE doc ALT
 
 # ---- settings_of_a_database and odd names
 $third->sql(join('; ', map { "ALTER DATABASE postgres SET $_" } 'default_transaction_read_only = on', q{default_transaction_isolation = 'serializable'}, 'row_security = off',
-	'standard_conforming_strings = off', q{client_encoding = 'LATIN1'}));
+	QuorumCluster::server_version() < 19 ? 'standard_conforming_strings = off' : (), q{client_encoding = 'LATIN1'}));
 $third->restart;
 my $odd = q{"an ""odd"" $$ \\ '' name"};
 goes_everywhere('settings of a database stand in nobody\'s way, nor do odd names', $odd,
