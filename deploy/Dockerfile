@@ -2,7 +2,7 @@
 #
 #	docker build -f deploy/Dockerfile -t pg_quorum .
 #
-# BASE is a Debian with PostgreSQL 15 to 18 from packages, such as the official image.
+# BASE is a Debian with PostgreSQL 15 to 19 from packages, such as the official image.
 ARG BASE=docker.io/library/postgres:17
 
 FROM $BASE AS build

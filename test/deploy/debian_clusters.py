@@ -1,12 +1,15 @@
 """The manual's commands for Debian's tools, as written, on three machines with a cluster 15/main each: the
 set-up, a crash, a setting that prevents a start, and the upgrade to PostgreSQL 17 under a writing client.
+Two arguments name other major versions, which then replace 15 and 17 in every command.
 
 test/run/check-major-upgrade runs it as root, in network, mount and process namespaces that end with it.
 Each machine has its own network namespace, and its own PostgreSQL directories under /etc, /var and /run.
 """
 
+import re
 import shutil
 import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -17,6 +20,7 @@ from systemd_hosts import NETWORK, run, wait_until
 
 WORK = Path("/run/machines")
 DIRECTORIES = "/etc/postgresql /var/lib/postgresql /var/log/postgresql /run/postgresql"
+OLD, NEW = sys.argv[1:] or ("15", "17")
 
 
 def check(what, found, expected=True):
@@ -44,6 +48,7 @@ class Machine:
 
     def run(self, script, **options):
         """As root.  All machines have one working directory, which takes the place of copying a file."""
+        script = re.sub(r"\b1[57](?=[ /]main\b)", lambda found: OLD if found[0] == "15" else NEW, script)
         return run("nsenter", "--target", self.namespaces.pid, "--mount", "--net", "--root", "--wd",
                    "sh", "-ec", script, start_new_session=True,
                    env={"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8"}, **options)
@@ -113,7 +118,7 @@ def prepare_host():
     run("mount", "--bind", "/usr/share/postgresql-common/createcluster.conf",  # Debian's defaults
         "/etc/postgresql-common/createcluster.conf")
     run("mkdir", "-p", WORK, *DIRECTORIES.split())
-    Path("/usr/local/bin/quorumctl").symlink_to("/usr/lib/postgresql/15/bin/quorumctl")
+    Path("/usr/local/bin/quorumctl").symlink_to(f"/usr/lib/postgresql/{OLD}/bin/quorumctl")
     run("ip", "-batch", "-", input="link set lo up\nlink add site type bridge\n"
         f"address add {NETWORK}.254/24 dev site\nlink set site up\n")
 
@@ -142,7 +147,7 @@ def test_setting_that_prevents_a_start(writer):
     """The checks accept the value, and this machine then gets a local setting with which it is too low."""
     victim = followers()[0]
     leader().sql("SELECT quorum.set_server_setting('max_connections', '50')")
-    settings = victim.root / "var/lib/postgresql/15/main/postgresql.auto.conf"
+    settings = victim.root / f"var/lib/postgresql/{OLD}/main/postgresql.auto.conf"
     wait_until("the stored value to arrive", lambda: "max_connections = '50'" in settings.read_text())
     victim.shell("echo 'superuser_reserved_connections = 60' >/etc/postgresql/15/main/conf.d/reserved.conf")
     check("the node does not start", victim.run("pg_ctlcluster 15 main restart", check=False).returncode != 0)
@@ -161,7 +166,7 @@ def test_upgrade(writer):
         before = machine.sql(identity)
         machine.shell(block("docs/RUNBOOK.md", "debian_clusters", "pg_upgradecluster"))
         machine.wait_for("SELECT has_quorum FROM quorum.status", "t")
-        check(f"{machine.name} runs PostgreSQL 17", machine.sql("SHOW server_version_num")[:2], "17")
+        check(f"{machine.name} runs PostgreSQL {NEW}", machine.sql("SHOW server_version_num")[:2], NEW)
         check("as the same member", machine.sql(identity), before)
         check("with the stored setting", machine.sql("SHOW statement_timeout"), "5min")
         machine.shell("sudo -u postgres vacuumdb --all --analyze-only")
