@@ -161,9 +161,8 @@ lock_subscription(const char *name, char **id)
 }
 
 static WalReceiverConn *
-connect_to_publisher(const Subscription *subscription, char **error)
+connect_to_publisher(const Subscription *subscription, const char *conninfo, char **error)
 {
-	const char *conninfo = SubscriptionConninfo(unconstify(Subscription *, subscription));
 #if PG_VERSION_NUM >= 160000
 	bool		needs_password = subscription->passwordrequired && !superuser_arg(subscription->owner);
 #endif
@@ -195,14 +194,14 @@ drop_slot(WalReceiverConn *connection, const char *slot)
  * from before a failover.  It cannot take that back, so a failure here is only a warning.
  */
 static void
-drop_sync_slots(const Subscription *subscription, const List *slots)
+drop_sync_slots(const Subscription *subscription, const char *conninfo, const List *slots)
 {
 	char	   *why_unconnected = NULL;
 	WalReceiverConn *connection;
 
 	if (slots == NIL)
 		return;
-	connection = connect_to_publisher(subscription, &why_unconnected);
+	connection = connect_to_publisher(subscription, conninfo, &why_unconnected);
 	PG_TRY();
 	{
 		ListCell   *cell;
@@ -265,7 +264,7 @@ after_statement_on_own(Oid subid, bool is_new, bool has_new_tables)
 }
 
 static void
-after_statement_on_copy(const char *id, const Subscription *before, bool has_new_tables)
+after_statement_on_copy(const char *id, const Subscription *before, const char *conninfo, bool has_new_tables)
 {
 	Oid			subid = before->oid;
 
@@ -285,7 +284,7 @@ after_statement_on_copy(const char *id, const Subscription *before, bool has_new
 		return;
 	}
 	registry_record_definition(id, subid);
-	drop_sync_slots(before, registry_record_tables(id, subid));
+	drop_sync_slots(before, conninfo, registry_record_tables(id, subid));
 }
 
 static bool
@@ -304,6 +303,7 @@ run_on_subscription(const UtilityCall *call, const char *name)
 	Node	   *statement = call->statement->utilityStmt;
 	Subscription *before = NULL;
 	char	   *id = NULL;
+	const char *conninfo = NULL;
 	int64		inserted_before;
 	bool		has_new_tables;
 
@@ -318,6 +318,10 @@ run_on_subscription(const UtilityCall *call, const char *name)
 	}
 	else
 		before = lock_subscription(name, &id);
+
+	/* This may read the catalog row, which the statement can drop. */
+	if (before != NULL && id != NULL)
+		conninfo = SubscriptionConninfo(before);
 	if (IsA(statement, RenameStmt))
 		prepare_name(((RenameStmt *) statement)->newname);
 	inserted_before = written_rows_of(SubscriptionRelRelationId).inserted;
@@ -329,9 +333,9 @@ run_on_subscription(const UtilityCall *call, const char *name)
 	else if (before == NULL)
 		return;
 	else if (IsA(statement, DropSubscriptionStmt))
-		drop_sync_slots(before, id != NULL ? registry_forget(id, before->oid) : NIL);
+		drop_sync_slots(before, conninfo, id != NULL ? registry_forget(id, before->oid) : NIL);
 	else if (id != NULL)
-		after_statement_on_copy(id, before, has_new_tables);
+		after_statement_on_copy(id, before, conninfo, has_new_tables);
 	else
 		after_statement_on_own(before->oid, false, has_new_tables);
 }

@@ -21,6 +21,9 @@
  */
 #define USABLE_PERCENT (LOCK_TABLE_IS_FIXED ? 100 : 140)
 
+/* The advice counts on that spare memory too, for the locks that the estimate leaves out. */
+#define ADVICE_FACTOR (LOCK_TABLE_IS_FIXED ? 2 : 1)
+
 /* Counts the objects that a query lists, with all that DROP would take along without CASCADE. */
 static char *
 query_for_parts(const char *objects)
@@ -50,7 +53,7 @@ check(const CopyLocks *locks, int64 dropped)
 	int64		needed = locks->relations + dropped;
 
 	/* The advice also covers a replacement of the definitions, so that one restart is enough. */
-	int64		advised = (locks->relations + Max(locks->objects, dropped)) / processes + 1;
+	int64		advised = ADVICE_FACTOR * (locks->relations + Max(locks->objects, dropped)) / processes + 1;
 
 	if (needed > max_locks_per_xact * processes * USABLE_PERCENT / 100)
 		ereport(ERROR,

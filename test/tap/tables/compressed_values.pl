@@ -51,12 +51,15 @@ foreach my $method ('pglz', $has_lz4 ? 'lz4' : ())
 			"$size|" . $method x @columns . '|t', 'and a replica stores that');
 	}
 }
+
+# The default method depends on the version.
+my $pglz = 'SET default_toast_compression = pglz';
 my $size = $leader->sql('SELECT pg_column_size(jb) FROM t WHERE id = 2');
-cmp_ok(bytes_of(q{UPDATE t SET jb = jsonb_set(jb, '{n}', '7') WHERE id = 2}), '<', $size + 300, 'an update');
+cmp_ok(bytes_of(qq{$pglz; UPDATE t SET jb = jsonb_set(jb, '{n}', '7') WHERE id = 2}), '<', $size + 300, 'an update');
 $cluster->assert_same_digest('t');
 
 # ---- keys
-$leader->sql('INSERT INTO keyless VALUES (1, document(2000)), (1, document(2001))');
+$leader->sql("$pglz; INSERT INTO keyless VALUES (1, document(2000)), (1, document(2001))");
 cmp_ok(bytes_of(q{UPDATE keyless SET n = 2 WHERE jb = document(2001)}), '<', $size * 1.1,
 	'the old row of a table without a primary key is compressed too');
 $leader->sql('DELETE FROM keyless WHERE n = 1');
