@@ -62,8 +62,8 @@
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 
-#define ADMISSION_WAIT_MS 5000
-#define ADMISSION_POLL_MS 50
+#define START_WAIT_MS 5000
+#define MEMBER_POLL_MS 20
 
 PG_FUNCTION_INFO_V1(quorum_replicate);
 PG_FUNCTION_INFO_V1(quorum_replicate_tables);
@@ -181,7 +181,7 @@ check_member(const ReachedNode *node, Relation relation, const char *definition)
 
 /* ---- the other nodes ---- */
 
-/* It cannot answer soon.  That must not hold up the first use of one of our own tables. */
+/* Such a member cannot answer soon. */
 static bool
 is_not_applying(const MemberState *member)
 {
@@ -195,16 +195,37 @@ is_not_applying(const MemberState *member)
 		node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING;
 }
 
-/* A new member is admitted a moment before it learns of that.  Until then it cannot wait for the log. */
+/*
+ * Waits until the member has applied the log up to that index, or for as long as a query may take.
+ * Returns false if it is not applying.  A copy takes long, and can itself wait for this transaction: through
+ * a lock on its donor, whose holder needs the schema change lock of this node.
+ *
+ * A new member is admitted a moment before it learns of that, and reports are late, so it gets some time.
+ */
 static bool
-knows_its_membership(PeerConnection *peer)
+await_member(const MemberState *member, PeerConnection *peer, const char *index)
 {
-	Deadline	deadline = deadline_in_ms(ADMISSION_WAIT_MS);
+	Deadline	start_deadline = deadline_in_ms(START_WAIT_MS);
+	Deadline	deadline = deadline_in_ms(PEER_QUERY_TIMEOUT_MS);
 
-	while (peer_query(peer, "SELECT 1 FROM quorum.status WHERE node_name IS NOT NULL", 0, NULL)->row_count == 0)
-		if (!wait_until(deadline, ADMISSION_POLL_MS, WAIT_MEMBERSHIP))
+	for (;;)
+	{
+		PeerResult *answer = peer_query(peer, "SELECT coalesce(applied_index >= $1, false) FROM quorum.status"
+										" WHERE node_name IS NOT NULL", 1, &index);
+		bool		is_applying = answer->row_count > 0 && !is_not_applying(member);
+
+		if (is_applying && answer->rows[0][0][0] == 't')
+			return true;
+		if (wait_until(is_applying ? deadline : start_deadline, MEMBER_POLL_MS, WAIT_MEMBERSHIP))
+			continue;
+		if (!is_applying)
 			return false;
-	return true;
+		ereport(ERROR,
+				(errcode(ERRCODE_CONNECTION_FAILURE),
+				 errmsg("node \"%s\" did not catch up within %d seconds", member->node_name,
+						PEER_QUERY_TIMEOUT_MS / 1000),
+				 errhint("See its replication lag in quorum.nodes, and retry.")));
+	}
 }
 
 /*
@@ -219,11 +240,11 @@ reach_member(const MemberState *member)
 	const char *applied = psprintf(UINT64_FORMAT, turn_applied_index());
 	ReachedNode *node;
 
-	if (peer == NULL || !knows_its_membership(peer))
+	if (peer == NULL || !await_member(member, peer, applied))
 	{
 		ereport(NOTICE,
 				(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", member->node_name),
-				 errdetail_internal("%s", peer == NULL ? why_not : "The server has not started its part in the cluster.")));
+				 errdetail_internal("%s", peer == NULL ? why_not : "The node is starting, copying the tables, or not applying the log.")));
 		return NULL;
 	}
 	(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, &applied);
@@ -244,6 +265,7 @@ reach_members(bool for_our_table)
 		const MemberState *member = &status->members[i];
 		ReachedNode *node;
 
+		/* The first use of one of our own tables must not be held up. */
 		if (member->node_id == shmem_node_id() || member->is_witness || (for_our_table && is_not_applying(member)))
 			continue;
 		node = reach_member(member);
