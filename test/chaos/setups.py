@@ -18,21 +18,23 @@ _SITE = """
 VIEWS = {'ledger': 'id', 'acct': 'id, balance', 'kv': 'id, v', 'child': 'id, parent', 'big': 'id, v', 'bill': 'id, v'}
 
 # The objects that depend on marked tables.  A new member may have received some of them from its donor.
-_DEPENDENTS = """
-    ALTER TABLE site.orders ADD CONSTRAINT kept_{node} FOREIGN KEY (account) REFERENCES acct;
-    CREATE OR REPLACE TRIGGER kept_{node} AFTER INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION site.note_written();
-    CREATE INDEX IF NOT EXISTS kept_{node}_kv ON kv (v, id);
-    CREATE INDEX IF NOT EXISTS kept_{node}_wide ON wide (n);
-    ALTER TABLE kv ENABLE ROW LEVEL SECURITY;
-    DROP POLICY IF EXISTS kept_{node} ON kv;
-    CREATE POLICY kept_{node} ON kv USING (v IS DISTINCT FROM '{node}');
-    GRANT REFERENCES ON kv TO o0;
-    DO $$BEGIN
-        EXECUTE format('CREATE VIEW site.bill AS SELECT id, v FROM %s',
-                       coalesce(to_regclass('bill'), to_regclass('invoice')));
-    END$$;
-""" + ''.join(f'CREATE VIEW site.{table} AS SELECT {columns} FROM {table};'
-              for table, columns in VIEWS.items() if table != 'bill')
+# Each step can be repeated, and locks one marked table: apply would always abort a transaction that locks them all.
+_DEPENDENTS = [
+    """ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS kept_{node},
+       ADD CONSTRAINT kept_{node} FOREIGN KEY (account) REFERENCES acct""",
+    'CREATE OR REPLACE TRIGGER kept_{node} AFTER INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION site.note_written()',
+    'CREATE INDEX IF NOT EXISTS kept_{node}_kv ON kv (v, id)',
+    'CREATE INDEX IF NOT EXISTS kept_{node}_wide ON wide (n)',
+    """ALTER TABLE kv ENABLE ROW LEVEL SECURITY;
+       DROP POLICY IF EXISTS kept_{node} ON kv;
+       CREATE POLICY kept_{node} ON kv USING (v IS DISTINCT FROM '{node}');
+       GRANT REFERENCES ON kv TO o0""",
+    """DO $$BEGIN
+           EXECUTE format('CREATE OR REPLACE VIEW site.bill AS SELECT id, v FROM %s',
+                          coalesce(to_regclass('bill'), to_regclass('invoice')));
+       END$$""",
+    *(f'CREATE OR REPLACE VIEW site.{table} AS SELECT {columns} FROM {table}'
+      for table, columns in VIEWS.items() if table != 'bill')]
 
 # Describes the objects that a server must keep.  site.inventory has the lines from when they were created.
 KEPT_OBJECTS = """
@@ -120,15 +122,17 @@ class MarkedTables(Cluster):
         self.replaced.add(node)
         self._install(node, has_copies=False)
 
-    def _dependents_script(self, node):
-        return _DEPENDENTS.format(node=node.name) + f'INSERT INTO site.inventory {KEPT_OBJECTS} ON CONFLICT DO NOTHING'
+    def _dependents_steps(self, node):
+        return [*(step.format(node=node.name) for step in _DEPENDENTS),
+                f'INSERT INTO site.inventory {KEPT_OBJECTS} ON CONFLICT DO NOTHING']
 
     def _add_dependents(self, node):
-        node.sql(self._dependents_script(node), user=self.owner)
+        node.sql(';'.join(self._dependents_steps(node)), user=self.owner)
 
     def finish_join(self, node):
         return (node.attempt("SELECT FROM site.inventory WHERE object = 'view ledger'")
-                or node.attempt(self._dependents_script(node), user=self.owner) is not None)
+                or all(any(node.attempt(step, user=self.owner) is not None for _ in range(5))
+                       for step in self._dependents_steps(node)))
 
 
 CLUSTERS = {'server': WholeServer, 'marked': MarkedTables, 'other': Cluster}
