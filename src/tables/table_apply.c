@@ -517,7 +517,7 @@ static void
 truncate_files(List *relations, List *relids, bool restarts_identity)
 {
 	List	   *decoded = NIL;	/* that logical decoding is to show */
-	List	   *remains;
+	List	   *remains = NIL;
 	ListCell   *cell;
 
 	foreach(cell, relations)
@@ -527,8 +527,8 @@ truncate_files(List *relations, List *relids, bool restarts_identity)
 		LockRelationOid(RelationGetRelid(relation), AccessExclusiveLock);
 		if (RelationIsLogicallyLogged(relation))
 			decoded = lappend_oid(decoded, RelationGetRelid(relation));
+		remains = list_concat(remains, leftover_indexes_of(RelationGetRelid(relation)));
 	}
-	remains = leftover_indexes();
 	truncate_relations(relations, relids, decoded, restarts_identity);
 	leftover_indexes_drop_rebuilt(remains);
 }

@@ -185,7 +185,9 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_leftovers)
 			continue;
 		if (is_leftover_name(NameStr(invalid->name)))
 		{
-			if (relation_has_replicated_schema(index->indrelid) || relation_is_single_table(index->indrelid))
+			/* A table that is being copied is not replicated yet. */
+			if (table != NULL || relation_has_replicated_schema(index->indrelid) ||
+				relation_is_single_table(index->indrelid))
 				found = lappend(found, invalid);
 		}
 		else if (!only_leftovers && !awaits_rebuild(index) && relation_has_replicated_schema(index->indrelid))

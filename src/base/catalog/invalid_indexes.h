@@ -82,7 +82,7 @@ extern bool index_is_replaced(Relation table, Relation index);
 extern List *invalid_indexes_before(CommandId command);
 extern List *leftover_indexes_before(CommandId command);
 
-/* The leftovers in the database, and those of one table. */
+/* The leftovers in the database, and those of one table, whether it is replicated or not. */
 extern List *leftover_indexes(void);
 extern List *leftover_indexes_of(Oid table);
 

@@ -22,6 +22,8 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/invalid_indexes.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "schema/indexes/obsolete_indexes.h"
 #include "tables/stand_in_indexes.h"
@@ -33,8 +35,9 @@ obsolete_indexes_of(Oid table)
 	List	   *indexes = stand_ins_of(table);
 	ListCell   *cell;
 
-	foreach(cell, leftover_indexes_of(table))
-		indexes = list_append_unique_oid(indexes, ((InvalidIndex *) lfirst(cell))->index);
+	if (relation_has_replicated_schema(table) || relation_is_single_table(table))
+		foreach(cell, leftover_indexes_of(table))
+			indexes = list_append_unique_oid(indexes, ((InvalidIndex *) lfirst(cell))->index);
 	foreach(cell, indexes)
 		if (get_rel_relispartition(lfirst_oid(cell)))
 			indexes = foreach_delete_current(indexes, cell);

@@ -113,6 +113,8 @@ $away->stop;
 migrate('CREATE TABLE busy (id int PRIMARY KEY)', q{SELECT quorum.replicate('busy')});
 $away->start;
 reports('local_object_blocks', qr/view public.busies/, 'the node waits again');
+like($first->query(q{CREATE TABLE unasked (id int PRIMARY KEY); SELECT quorum.replicate('unasked')}, timeout => 120)->{stderr},
+	qr/NOTICE: .*will receive the table when it is back.*NOTICE: .*is replicated/s, 'it does not hold up the marking of a table');
 like($away->query('SELECT quorum.resync(drop_local_objects => true)', timeout => 60)->{stderr},
 	qr/WARNING: .*dropped local objects: view public.busies$/m, 'drop_local_objects gets past that entry');
 is($away->sql('TABLE ' . $away->sql("$aside 'busy'")), 'mine', 'and keeps the rows of the local table');
@@ -212,6 +214,8 @@ my $rejoin = sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')},
 	$away->name, $away->peer_conninfo, $first->peer_conninfo(user => 'quorum_operator'));
 $away->refuses('a rejoin is refused if a new name is taken', $rejoin, '55000', qr/box has the new name of .*tag/);
 unblock('ALTER TABLE box RENAME TO my_box');
+$away->sql(q{CREATE INDEX item_pkey_ccnew ON item (id);
+	UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'item_pkey_ccnew'::regclass});
 my $rejoined = $away->query($rejoin, timeout => 60);
 ok($rejoined->{ok}, 'the node rejoins') or diag($rejoined->{stderr});
 is_deeply([ sort $rejoined->{stderr} =~ /table public\.(\w+) is no longer replicated/g ], [qw(released viewed)],
@@ -222,6 +226,8 @@ migrate('ALTER TABLE item ADD later int');
 $cluster->wait_applied;
 same_table($_, "a rejoin gives $_ the migrations that it has missed") foreach qw(item tag part box);
 is($away->sql(q{SELECT (TABLE items), to_regclass('by_v'), (TABLE bins)}), '2|by_v|3', 'and keeps the local objects');
+is($away->sql(q{SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('item_pkey_ccnew') AND indisvalid}), 0,
+	'the copy does not make the leftover of a canceled REINDEX CONCURRENTLY valid');
 
 # ---- a join beside a migration
 my $new = $cluster->add_instance('n4', conf => $conf);
