@@ -83,6 +83,7 @@
 #include "transaction/commit/logical_messages.h"
 #include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
+#include "transaction/reads/foreign_key_checks.h"
 #include "transaction/reads/large_object_reads.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/idle_abort.h"
@@ -460,6 +461,7 @@ message_hook(ErrorData *error)
  */
 static void (*const xact_steps[]) (XactEvent event) = {
 	consumer_xact,				/* acts only in the transaction of the login */
+	foreign_key_checks_xact,	/* restores a relcache entry before any other step can use it */
 
 	/* These finish a statement's work on indexes, or log what it did. */
 	local_indexes_xact,			/* labels an index before the others ask whether it is local */
@@ -505,6 +507,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 /* Each of these only keeps its own state in step with the savepoints. */
 static void (*const subxact_steps[]) (SubXactEvent event, SubTransactionId id,
 									  SubTransactionId parent_id) = {
+	foreign_key_checks_subxact,
 	large_objects_subxact,
 	idle_abort_subxact,
 	active_snapshot_subxact,
@@ -543,6 +546,7 @@ hooks_install(void)
 	TAKE(ExecutorStart_hook, others_start, start_hook);
 	TAKE(ExecutorRun_hook, others_run, run_hook);
 	TAKE(ExecutorFinish_hook, others_finish, finish_hook);
+	hook_foreign_key_checks(foreign_key_check_begin);
 	TAKE(object_access_hook, others_access, access_hook);
 	TAKE(post_parse_analyze_hook, others_parsed, parsed_hook);
 	TAKE(planner_hook, others_planner, plan_hook);

@@ -21,7 +21,7 @@ INCLUDE = re.compile(r"\s*include(?:_dir)?\b\s*=?\s*(?:'([^']+)'|([^\s#']+))", r
 LOCALE = re.compile(r"\s*(lc_\w+)\s*=?\s*'?([^\s#'=]+)", re.IGNORECASE)
 
 # Settings that would make a copy use the files of the server that it was made from.
-LOCATIONS = ("data_directory", "hba_file", "ident_file", "external_pid_file")
+LOCATIONS = ("data_directory", "hba_file", "ident_file", "hosts_file", "external_pid_file")
 
 
 def check_replication_login(donor: Connection) -> None:

@@ -103,6 +103,15 @@ sub wait_until_waiting
 	return;
 }
 
+# Until another statement than COMMIT waits inside pg_quorum, as at the read barrier, or has ended.
+sub wait_until_waiting_or_done
+{
+	my ($self) = @_;
+	my $query = "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $self->{backend_pid}";
+	QuorumCluster::wait_until('the statement to wait', sub { $self->is_done || $self->{node}->sql($query) eq 'Extension' });
+	return;
+}
+
 # The client is gone, without a word.
 sub kill
 {

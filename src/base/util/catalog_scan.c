@@ -11,7 +11,9 @@
 #include "access/table.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_inherits.h"
 #include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
@@ -85,4 +87,12 @@ snapshot_without_own_changes(void)
 	snapshot = RegisterSnapshot(GetCatalogSnapshot(RelationRelationId));
 	snapshot->curcid = FirstCommandId;
 	return snapshot;
+}
+
+List *
+relation_with_partitions(Oid relid)
+{
+	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+		return list_make1_oid(relid);
+	return find_all_inheritors(relid, NoLock, NULL);
 }

@@ -36,6 +36,9 @@ extern List *catalog_scan_dependencies(const ObjectAddress *object);
  */
 extern Snapshot snapshot_without_own_changes(void);
 
+/* The relation itself and, if it is partitioned, its partitions at all levels.  Takes no locks. */
+extern List *relation_with_partitions(Oid relid);
+
 /* pg_class.relfilenode, or InvalidOid if the relation has been dropped. */
 extern Oid	relation_file_number(Oid relid);
 

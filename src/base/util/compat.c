@@ -104,6 +104,34 @@ skip_login_triggers(void)
 
 /* ---- the executor ---- */
 
+#if PG_VERSION_NUM >= 190000
+static ExecutorCheckPerms_hook_type others_permissions = NULL;
+static void (*before_key_check) (RangeTblEntry *referenced) = NULL;
+
+/* The check makes up a range table, which unlike that of a query has no column names. */
+static bool
+permissions_hook(List *range_table, List *permissions, bool raises_error)
+{
+	RangeTblEntry *entry = list_length(range_table) == 1 ? linitial(range_table) : NULL;
+
+	if (others_permissions != NULL && !others_permissions(range_table, permissions, raises_error))
+		return false;
+	if (entry != NULL && entry->eref == NULL && entry->rellockmode == RowShareLock && InNoForceRLSOperation())
+		before_key_check(entry);
+	return true;
+}
+#endif
+
+void
+hook_foreign_key_checks(void (*function) (RangeTblEntry *referenced))
+{
+#if PG_VERSION_NUM >= 190000
+	before_key_check = function;
+	others_permissions = ExecutorCheckPerms_hook;
+	ExecutorCheckPerms_hook = permissions_hook;
+#endif
+}
+
 void
 run_to_end(QueryDesc *query)
 {

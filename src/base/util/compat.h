@@ -29,6 +29,7 @@ struct LOCKTAG;
 struct ObjectAddress;
 struct PROCLOCK;
 struct QueryDesc;
+struct RangeTblEntry;
 struct ResultRelInfo;
 struct SnapshotData;
 struct TableScanDescData;
@@ -60,8 +61,19 @@ struct WaitEventSet;
 #define RepackStmt ClusterStmt	/* from 19 on, CLUSTER is a form of REPACK */
 #define T_RepackStmt T_ClusterStmt
 #define OnConflictActionState OnConflictSetState
+#define REGDATABASEOID 6490		/* no older type has this OID */
 #define log_analyze_min_duration log_min_duration
 #endif
+
+/* Items of a list that only 19 and later can have.  Any comma belongs inside the parentheses. */
+#if PG_VERSION_NUM < 190000
+#define FROM_19_ON(...)
+#else
+#define FROM_19_ON(...) __VA_ARGS__
+#endif
+
+/* From 19 on, DDL needs confirmation by the oldest server in the cluster.  Releases up to 1.3 did not ask. */
+#define OLDEST_SERVER_CONFIRMS (PG_VERSION_NUM >= 190000)
 
 /* CleanQuerytext() */
 #if PG_VERSION_NUM < 160000
@@ -141,6 +153,12 @@ extern struct PROCLOCK *next_own_lock(int partition, const struct PROCLOCK *prev
 #define EXECUTOR_RUN_OF(call) (call).query, (call).direction, (call).count
 #define EXECUTOR_RUN_ONCE true
 #endif
+
+/*
+ * From 19 on, most checks of a foreign key run no query.  This installs a hook that calls the function
+ * before each of those, with the referenced table.  It does nothing for older servers.
+ */
+extern void hook_foreign_key_checks(void (*function) (struct RangeTblEntry *referenced));
 
 /* Runs a started query to its end. */
 extern void run_to_end(struct QueryDesc *query);

@@ -17,12 +17,21 @@
 #define SILENCE_ESCAPE_WARNINGS(extra) ((void) (extra))
 #endif
 
-/* Whether a utility statement is REPACK, which has the same node as CLUSTER. */
+/* The RangeVar of a RepackStmt, or NULL if it is for all tables. */
 #if PG_VERSION_NUM < 190000
-#define IS_REPACK_COMMAND(node) false
+#define REPACKED_TABLE(statement) ((statement)->relation)
 #else
-#define IS_REPACK_COMMAND(node) \
-	(IsA(node, RepackStmt) && ((const RepackStmt *) (node))->command != REPACK_COMMAND_CLUSTER)
+#define REPACKED_TABLE(statement) ((statement)->relation != NULL ? (statement)->relation->relation : NULL)
+#endif
+
+/* Before 19, GRANTED BY for a privilege can only name the current role, and has no effect. */
+#define GRANTED_BY_CHOOSES_GRANTOR (PG_VERSION_NUM >= 190000)
+
+/* The LockClauseStrength of a ModifyTable's ON CONFLICT DO SELECT FOR ..., or LCS_NONE. */
+#if PG_VERSION_NUM < 190000
+#define CONFLICT_LOCK_STRENGTH(plan) LCS_NONE
+#else
+#define CONFLICT_LOCK_STRENGTH(plan) ((plan)->onConflictLockStrength)
 #endif
 
 /* What the last parameter of a post_parse_analyze_hook points to. */

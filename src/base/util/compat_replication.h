@@ -13,6 +13,13 @@
 
 /* ---- slots ---- */
 
+/* The length of ReplicationSlotCtl's array.  From 19 on, the slots of REPACK follow the others. */
+#if PG_VERSION_NUM < 190000
+#define ALL_SLOT_COUNT max_replication_slots
+#else
+#define ALL_SLOT_COUNT (max_replication_slots + max_repack_replication_slots)
+#endif
+
 /* Of a logical slot's ReplicationSlotPersistentData. */
 #if PG_VERSION_NUM < 160000
 #define SLOT_IS_INVALIDATED(data) (!XLogRecPtrIsInvalid((data)->invalidated_at))
@@ -59,6 +66,14 @@
 
 #if PG_VERSION_NUM < 190000
 #define SubscriptionConninfo(subscription) ((subscription)->conninfo)
+#define am_sequencesync_worker() false
+#endif
+
+/* Whether a row of pg_publication_rel comes from an EXCEPT clause. */
+#if PG_VERSION_NUM < 190000
+#define IS_EXCLUDED_TABLE(form) false
+#else
+#define IS_EXCLUDED_TABLE(form) ((form)->prexcept)
 #endif
 
 #endif							/* QUORUM_COMPAT_REPLICATION_H */

@@ -31,7 +31,7 @@ is_temporary(const char *type)
 {
 	static const char *const types[] = {
 		"parallel worker", "quorum database job", "quorum databases", "quorum index builder",
-		"quorum schema check", "quorum visitor"
+		"quorum schema check", "quorum visitor", "REPACK decoding worker"
 	};
 
 	for (int i = 0; i < lengthof(types); i++)

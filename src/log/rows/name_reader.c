@@ -25,6 +25,7 @@
 #include "utils/memutils.h"
 
 #include "base/util/attempt.h"
+#include "base/util/compat.h"
 #include "log/rows/name_reader.h"
 
 /* A server assigns the OIDs from here on last, after four billion others. */
@@ -163,6 +164,7 @@ name_reader_is_name(Oid type)
 		case REGNAMESPACEOID:
 		case REGCONFIGOID:
 		case REGDICTIONARYOID:
+		case REGDATABASEOID:
 			return true;
 		default:
 			return false;

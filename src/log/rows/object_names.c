@@ -39,6 +39,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/attempt.h"
+#include "base/util/compat.h"
 #include "log/rows/name_reader.h"
 #include "log/rows/object_names.h"
 #include "log/rows/type_parts.h"
@@ -156,6 +157,10 @@ is_everywhere(Oid type, Datum value)
 		return role_is_everywhere(DatumGetAclItemP(value)->ai_grantee) &&
 			role_is_everywhere(DatumGetAclItemP(value)->ai_grantor);
 	object = DatumGetObjectId(value);
+
+	/* A database may be local, and quorum.database may have another name on each node. */
+	if (type == REGDATABASEOID)
+		return !OidIsValid(object);
 	if (object < FirstNormalObjectId)
 		return true;
 	switch (type)
@@ -173,13 +178,14 @@ is_everywhere(Oid type, Datum value)
 
 /*
  * If the whole database is replicated, an object exists, or has been dropped, on all nodes alike.
- * Only a local relation is an exception.
+ * Only local relations and databases are exceptions.
  */
 static bool
 may_be_stored(Oid type, Datum value)
 {
 	return is_everywhere(type, value) ||
-		(database_is_replicated() && (type != REGCLASSOID || get_rel_relkind(DatumGetObjectId(value)) == '\0'));
+		(database_is_replicated() && type != REGDATABASEOID &&
+		 (type != REGCLASSOID || get_rel_relkind(DatumGetObjectId(value)) == '\0'));
 }
 
 bool
@@ -253,6 +259,7 @@ check_name(const CheckedColumn *column, Oid type, Datum value)
 			 errdetail("A value of type %s names an object, and the other nodes "
 					   "need not have this one.", format_type_be(type)),
 			 is_ambiguous ? errhint("Use type regprocedure or regoperator.") :
+			 type == REGDATABASEOID ? errhint("Use type text.") :
 			 errhint("Use type text, or replicate that table.")));
 }
 

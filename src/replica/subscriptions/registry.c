@@ -24,6 +24,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
+#include "base/util/compat.h"
 #include "ipc/proposals/leader_term.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
@@ -49,11 +50,15 @@
 #else
 #define OPTIONS_OF_17 ""
 #endif
+#define OPTIONS_OF_19 FROM_19_ON( \
+	", CASE WHEN s.subretaindeadtuples THEN 'retain_dead_tuples = true' END" \
+	", 'max_retention_duration = ' || nullif(s.submaxretention, 0)" \
+	", 'wal_receiver_timeout = ' || quote_literal(nullif(s.subwalrcvtimeout, '-1'))")
 #define OPTIONS \
 	"concat_ws(', ', 'binary = ' || s.subbinary, 'disable_on_error = ' || s.subdisableonerr," \
 	" 'synchronous_commit = ' || quote_literal(s.subsynccommit)," \
 	" 'streaming = ' || CASE left(s.substream::text, 1)" \
-	"  WHEN 'p' THEN 'parallel' WHEN 't' THEN 'on' ELSE 'off' END" OPTIONS_OF_16 OPTIONS_OF_17 ")"
+	"  WHEN 'p' THEN 'parallel' WHEN 't' THEN 'on' ELSE 'off' END" OPTIONS_OF_16 OPTIONS_OF_17 OPTIONS_OF_19 ")"
 
 #define DEFINITION_COLUMNS "name, enabled, conninfo, slot_name, publications, options, skip_lsn, comment"
 #define DEFINITION_VALUES \
@@ -247,10 +252,10 @@ registry_matches(const char *id, Oid subid)
 bool
 registry_is_adoptable(Oid subid)
 {
-	/* Prepared transactions and the rows of local tables could not move with the subscription. */
+	/* The rows of local tables could not move with the subscription. */
 	return registry_query("SELECT FROM pg_subscription AS s WHERE s.oid = %u AND NOT " IS_COPY
 						  " AND s.subname NOT IN (SELECT name FROM quorum.subscription)"
-						  " AND NOT " IS_DUPLICATE " AND s.subtwophasestate = 'd'"
+						  " AND NOT " IS_DUPLICATE " AND " HAS_MOVABLE_OPTIONS
 						  " AND NOT " HAS_LOCAL_TABLE " AND (%s OR " HAS_REPLICATED_TABLE ")",
 						  subid, database_is_replicated() ? "true" : "false").processed > 0;
 }
@@ -274,7 +279,7 @@ subscriptions_require_replicated_tables(void)
 						 " JOIN quorum.subscription_progress AS p USING (id)"
 						 " JOIN pg_namespace AS n ON n.nspname = p.schema_name"
 						 " JOIN pg_class AS c ON c.relnamespace = n.oid AND c.relname = p.table_name,"
-						 " LATERAL (SELECT c.oid WHERE c.relkind <> 'p' UNION"
+						 " LATERAL (SELECT c.oid WHERE c.relkind NOT IN ('p', 'S') UNION"
 						 "  SELECT relid::oid FROM pg_partition_tree(c.oid) WHERE isleaf) AS t (relid)"
 						 " WHERE t.relid NOT IN " REPLICATED_RELIDS " LIMIT 1");
 	if (row.row_count > 0)
@@ -316,6 +321,16 @@ forget_removed_tables(const char *id, Oid subid)
 	return slots;
 }
 
+void
+registry_record_sequences(const char *id, Oid subid)
+{
+	(void) registry_query("UPDATE quorum.subscription_progress AS p"
+						  " SET state = t.srsubstate, lsn = coalesce(t.srsublsn, '0/0')"
+						  " FROM " LOCAL_TABLES " AS t JOIN pg_sequence ON seqrelid = t.srrelid"
+						  " WHERE p.id = '%s' AND p.schema_name = t.schema_name"
+						  " AND p.table_name = t.table_name AND p.state <> t.srsubstate", subid, id);
+}
+
 List *
 registry_record_tables(const char *id, Oid subid)
 {
@@ -331,6 +346,7 @@ registry_record_tables(const char *id, Oid subid)
 						  "  WHERE p.id = '%s' AND p.schema_name = t.schema_name"
 						  "  AND p.table_name = t.table_name)",
 						  id, GetSystemIdentifier(), subid, id);
+	registry_record_sequences(id, subid);
 	return forget_removed_tables(id, subid);
 }
 

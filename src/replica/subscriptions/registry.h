@@ -46,12 +46,15 @@ extern void registry_replicate(void);
 
 #define IS_COPY "(s.oid IN (SELECT subid FROM quorum.subscription_copy))"
 
+/* Prepared transactions stay on their node, and the rows record a connection string, not a server. */
+#define HAS_MOVABLE_OPTIONS "(s.subtwophasestate = 'd' AND s.subconninfo IS NOT NULL)"
+
 /* For EXISTS: the tables or partitions that s writes, and that are replicated or not. */
 #define TARGETS_OF_S \
 	"SELECT FROM pg_subscription_rel AS sr," \
 	" LATERAL (SELECT sr.srrelid UNION SELECT relid::oid FROM pg_partition_tree(sr.srrelid))" \
 	"  AS t (relid) JOIN pg_class AS c ON c.oid = t.relid" \
-	" WHERE sr.srsubid = s.oid AND c.relkind <> 'p' AND c.oid"
+	" WHERE sr.srsubid = s.oid AND c.relkind NOT IN ('p', 'S') AND c.oid"
 #define REPLICATED_RELIDS "(SELECT relation::oid FROM quorum.replicated_table WHERE state = 'a')"
 #define HAS_LOCAL_TABLE "EXISTS (" TARGETS_OF_S " NOT IN " REPLICATED_RELIDS ")"
 #define HAS_REPLICATED_TABLE "EXISTS (" TARGETS_OF_S " IN " REPLICATED_RELIDS ")"
@@ -104,6 +107,9 @@ extern bool registry_is_streaming(Oid subid);
 /* The callers of these hold ACCESS EXCLUSIVE on the subscription. */
 extern void registry_adopt(Oid subid);
 extern void registry_record_definition(const char *id, Oid subid);
+
+/* The states of its sequences, which REFRESH SEQUENCES and the sequence sync worker change. */
+extern void registry_record_sequences(const char *id, Oid subid);
 
 /* Both return the names of table sync slots that nobody else is going to drop. */
 extern List *registry_record_tables(const char *id, Oid subid);

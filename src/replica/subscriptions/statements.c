@@ -260,7 +260,7 @@ after_statement_on_own(Oid subid, bool is_new, bool has_new_tables)
 		ereport(WARNING,
 				(errmsg("subscription \"%s\" does not follow the leader", name),
 				 errdetail("Only a subscription on the leader does, if it writes only replicated tables, "
-						   "does not use two_phase, and all nodes run pg_quorum 1.2.")));
+						   "uses neither two_phase nor a foreign server, and all nodes run pg_quorum 1.2.")));
 }
 
 static void
@@ -268,7 +268,7 @@ after_statement_on_copy(const char *id, const Subscription *before, const char *
 {
 	Oid			subid = before->oid;
 
-	if ((has_new_tables && is_true_of(subid, HAS_LOCAL_TABLE)) || is_true_of(subid, "s.subtwophasestate <> 'd'"))
+	if ((has_new_tables && is_true_of(subid, HAS_LOCAL_TABLE)) || !is_true_of(subid, HAS_MOVABLE_OPTIONS))
 	{
 		/* One that was created without connecting, as by a dump, shows only now what it is for. */
 		if (registry_query("SELECT FROM quorum.subscription_progress"
@@ -276,11 +276,12 @@ after_statement_on_copy(const char *id, const Subscription *before, const char *
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("subscription \"%s\" follows the leader, so it cannot write local tables or "
-							"use two_phase", before->name),
-					 errdetail("Neither the rows of a local table nor prepared transactions survive a failover."),
+							"use two_phase or a foreign server", before->name),
+					 errdetail("Neither the rows of a local table nor prepared transactions survive a failover, "
+							   "and the cluster can record only a connection string."),
 					 errhint("Replicate the tables, or use a separate subscription.")));
 		(void) registry_forget(id, subid);
-		after_statement_on_own(subid, false, has_new_tables);
+		after_statement_on_own(subid, false, true);
 		return;
 	}
 	registry_record_definition(id, subid);

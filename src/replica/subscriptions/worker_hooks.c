@@ -6,7 +6,8 @@
  * sees both its start and its progress.  And each talks to the publisher through the table
  * WalReceiverFunctions, which this process replaces by a copy with five functions wrapped.
  *
- * Process: apply, parallel apply and table sync workers of subscriptions in the quorum database.
+ * Process: apply, parallel apply, table sync and sequence sync workers of subscriptions in the quorum
+ * database.
  *
  * Locks: ACCESS SHARE on the subscription, from before a commit that is recorded; see the README.
  */
@@ -24,11 +25,13 @@
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "base/util/compat_replication.h"
+#include "base/util/hook_call.h"
 #include "replica/subscriptions/commit_groups.h"
 #include "replica/subscriptions/local_copy.h"
 #include "replica/subscriptions/manager.h"
@@ -271,6 +274,9 @@ record_transaction(void)
 	bool		changes_switches = has_written && has_changed(SubscriptionRelationId);
 	bool		advances;
 
+	/* It sets sequences as setval() does, also backward, but without a call that the hooks would see. */
+	if (changes_tables && am_sequencesync_worker())
+		local_effects_note_function(F_SETVAL_REGCLASS_INT8_BOOL);
 	if (worker.has_dropped_slot)
 		record_dropped_slot();
 	if (syncs_table() && MyLogicalRepWorker->relstate == SUBREL_STATE_SYNCDONE &&
@@ -297,6 +303,8 @@ record_transaction(void)
 		record_lsn(lsn);
 	if (changes_tables && syncs_table())
 		record_sync_state();
+	else if (changes_tables && am_sequencesync_worker())
+		registry_record_sequences(worker.id, MySubscription->oid);
 	else if (changes_tables)
 		record_ready_tables();
 
@@ -435,8 +443,8 @@ start_worker(void)
 	worker.has_started = true;
 	LockSharedObject(SubscriptionRelationId, MySubscription->oid, 0, AccessShareLock);
 	find_role();
-	if (is_parallel_worker())
-		return;					/* it uses its leader's origin, and has no connection */
+	if (is_parallel_worker() || am_sequencesync_worker())
+		return;					/* neither has an origin of its own, or receives a stream */
 	if (worker.id != NULL)
 		resume_from_rows();
 	wrap_connection();

@@ -24,6 +24,7 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_opfamily.h"
 #include "catalog/pg_parameter_acl.h"
+#include "catalog/pg_publication.h"
 #include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "commands/trigger.h"
@@ -155,6 +156,16 @@ ddl_target_dependent(DdlStatement *statement)
 	if (relation != NULL)
 		relation_close(relation, NoLock);
 	ddl_effects_note(address.classId, address.objectId);
+}
+
+/* The server does not report ALTER PUBLICATION ... SET ALL TABLES or SET ALL SEQUENCES. */
+void
+ddl_target_publication(DdlStatement *statement)
+{
+	Oid			publication = get_publication_oid(castNode(AlterPublicationStmt, statement->node)->pubname, true);
+
+	if (OidIsValid(publication))
+		ddl_effects_note(PublicationRelationId, publication);
 }
 
 /* ---- GRANT ---- */

@@ -31,6 +31,7 @@ extern void ddl_target_object(DdlStatement *statement);
 extern void ddl_target_granted(DdlStatement *statement);
 extern void ddl_target_operator_family(DdlStatement *statement);
 extern void ddl_target_dependent(DdlStatement *statement);
+extern void ddl_target_publication(DdlStatement *statement);
 extern void ddl_target_large_objects(DdlStatement *statement);
 extern void ddl_target_database(DdlStatement *statement);
 

@@ -13,6 +13,8 @@
  *	- what newer servers add by themselves: NOT NULL constraints (17, 18), the privilege MAINTAIN
  *	  and the identity of a partition's columns (17), and role memberships (16).
  *
+ * A column of a newer server has a line only if it is set, so older servers agree until it is used.
+ *
  * Labels and values go into the log, so changing one changes the log format.
  */
 #include "postgres.h"
@@ -49,6 +51,7 @@
 #include "catalog/pg_policy.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_publication.h"
+#include "catalog/pg_publication_rel.h"
 #include "catalog/pg_range.h"
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_sequence.h"
@@ -78,6 +81,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/member_config.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/definitions/definition_catalogs.h"
 #include "schema/definitions/definition_text.h"
@@ -274,6 +278,14 @@ print_missing_value(const CatalogRow *row, const char *column)
 	return replicated_table_by_relid(row->owner_id) != NULL ? print_plain(row, column) : NULL;
 }
 
+/* Older servers ignore the option SUPPORT of an aggregate, with only a warning. */
+static char *
+print_aggregate_support(const CatalogRow *row, const char *column)
+{
+	return FORM(pg_proc, row)->prokind == PROKIND_AGGREGATE ?
+		name_of_object(ProcedureRelationId, catalog_row_oid(row, column)) : NULL;
+}
+
 static char *
 print_extension(const CatalogRow *row, const char *column)
 {
@@ -394,7 +406,7 @@ list_label(const CatalogRow *row, const char *column)
 }
 
 static List *
-list_parent(const CatalogRow *row, const char *column)
+list_relation(const CatalogRow *row, const char *column)
 {
 	return add_item(NIL, name_of_object(RelationRelationId, catalog_row_oid(row, column)), "true");
 }
@@ -579,6 +591,13 @@ is_of_local_table(const CatalogRow *row)
 	return object_is_local(RelationRelationId, FORM(pg_statistic_ext, row)->stxrelid);
 }
 
+/* Only the tables after EXCEPT are described, which older releases could not have. */
+static bool
+is_published_table(const CatalogRow *row)
+{
+	return !IS_EXCLUDED_TABLE(FORM(pg_publication_rel, row));
+}
+
 /* pg_quorum is updated node by node.  It needs plpgsql, which an old restore may have created again. */
 static bool
 is_on_every_node(const CatalogRow *row)
@@ -656,7 +675,7 @@ const Catalog relation_parts[] = {
 				   {"applies to", "polroles", DEFINITION_ACCESS, .list = list_roles}),
 		OBJECTS_IN(PolicyPolrelidPolnameIndexId, "polrelid", "oid")},
 	{InheritsRelationId,
-		PROPERTIES({"child of", "inhparent", DEFINITION_GENERAL, .list = list_parent}),
+		PROPERTIES({"child of", "inhparent", DEFINITION_GENERAL, .list = list_relation}),
 		DETAILS_IN(InheritsRelidSeqnoIndexId, "inhrelid", "inhparent")},
 	{PartitionedRelationId,
 		PROPERTIES(SQL("partition key", "partstrat", print_partition_key),
@@ -731,6 +750,13 @@ static const Catalog function_parts[] = {
 	{0}
 };
 
+static const Catalog publication_parts[] = {
+	{PublicationRelRelationId,
+		PROPERTIES({"excludes", "prrelid", DEFINITION_GENERAL, .list = list_relation}),
+		is_published_table, DETAILS_IN(PublicationRelPrpubidIndexId, "prpubid", "prrelid")},
+	{0}
+};
+
 const Catalog definition_catalogs[] = {
 	{RelationRelationId,
 		PROPERTIES(PLAIN("name", "relname"), SCHEMA("relnamespace"), OWNER("relowner"), EXTENSION,
@@ -764,6 +790,7 @@ const Catalog definition_catalogs[] = {
 				   REFERENCE("language", "prolang", LanguageRelationId),
 				   PLAIN("source", "prosrc"),
 				   QUERY("body", "prosqlbody", print_sql_body),
+				   PRINTED("support function", "prosupport", print_aggregate_support),
 				   PLAIN("volatility", "provolatile"),
 				   PLAIN("parallel", "proparallel"),
 				   PLAIN("strict", "proisstrict"),
@@ -823,6 +850,7 @@ const Catalog definition_catalogs[] = {
 				   PLAIN("enabled", "evtenabled"))},
 	{ForeignDataWrapperRelationId,
 		PROPERTIES(REFERENCE("handler", "fdwhandler", ProcedureRelationId),
+				   FROM_19_ON(REFERENCE("connection function", "fdwconnection", ProcedureRelationId),)
 				   OPTIONS("fdwoptions"), OWNER("fdwowner"))},
 	{ForeignServerRelationId,
 		PROPERTIES(REFERENCE("wrapper", "srvfdw", ForeignDataWrapperRelationId),
@@ -830,7 +858,11 @@ const Catalog definition_catalogs[] = {
 	{LanguageRelationId,
 		PROPERTIES(REFERENCE("handler", "lanplcallfoid", ProcedureRelationId),
 				   PLAIN("trusted", "lanpltrusted"))},
-	{PublicationRelationId, PROPERTIES(PLAIN("all tables", "puballtables"), OWNER("pubowner"))},
+	{PublicationRelationId,
+		PROPERTIES(PLAIN("all tables", "puballtables"),
+				   FROM_19_ON(PLAIN("all sequences", "puballsequences"),)
+				   OWNER("pubowner")),
+		.parts = publication_parts},
 	{TransformRelationId,
 		PROPERTIES(REFERENCE("from SQL", "trffromsql", ProcedureRelationId),
 				   REFERENCE("to SQL", "trftosql", ProcedureRelationId))},

@@ -1,6 +1,6 @@
 /*
  * maintenance_scope.c
- *	  Marks a backend while it is at VACUUM FULL, CLUSTER, REINDEX or CREATE INDEX.  Process: client backend.
+ *	  Marks a backend while it is at VACUUM FULL, CLUSTER, REPACK, REINDEX or CREATE INDEX.  Process: client backend.
  *
  * These hold strong locks for long, and would have to begin anew if the apply worker had them aborted; so they delay this node, visibly, and no other.
  *
@@ -14,15 +14,19 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "commands/defrem.h"
+#include "catalog/namespace.h"
 #include "nodes/parsenodes.h"
 #include "tcop/utility.h"
+#include "utils/lsyscache.h"
 
+#include "base/catalog/instance.h"
 #include "base/node/maintenance.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "base/util/hook_call.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/effects/analyzed_tables.h"
 
 /* From the end of a statement to its commit. */
 #define COMMIT_MS 2000
@@ -33,18 +37,28 @@ static bool is_marked = false;
 bool
 is_vacuum_full(const VacuumStmt *statement)
 {
-	ListCell   *cell;
+	return statement->is_vacuumcmd && maintenance_has_option(statement->options, "full");
+}
 
-	if (!statement->is_vacuumcmd)
-		return false;
-	foreach(cell, statement->options)
-	{
-		DefElem    *option = lfirst_node(DefElem, cell);
+/*
+ * After REPACK (CONCURRENTLY), older snapshots see an empty table.  The extension's tables tell which
+ * log entries a snapshot contains, so that would give wrong answers.
+ */
+static void
+check_repack(const RepackStmt *statement)
+{
+	const RangeVar *table = REPACKED_TABLE(statement);
+	Oid			relid;
 
-		if (strcmp(option->defname, "full") == 0)
-			return defGetBoolean(option);
-	}
-	return false;
+	if (table == NULL || !maintenance_has_option(statement->params, "concurrently"))
+		return;
+	relid = RangeVarGetRelid(table, NoLock, true);
+	if (OidIsValid(relid) && in_quorum_database() && get_rel_namespace(relid) == get_namespace_oid("quorum", true))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot repack table \"%s\" of pg_quorum concurrently", table->relname),
+				 errdetail("Running transactions would see an empty table."),
+				 errhint("Leave out the option CONCURRENTLY.")));
 }
 
 static bool
@@ -86,6 +100,8 @@ maintenance_utility(UtilityCall *call)
 		utility_goes_on(call);
 		return;
 	}
+	if (IsA(call->statement->utilityStmt, RepackStmt))
+		check_repack((RepackStmt *) call->statement->utilityStmt);
 	mark(true);
 	statement_depth++;
 	PG_TRY();

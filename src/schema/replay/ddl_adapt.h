@@ -27,6 +27,9 @@ extern void ddl_adapt_refresh(DdlStatement *statement);
 /* The places (char **) where a statement names databases whose properties it changes. */
 extern List *ddl_database_names(Node *node);
 
+/* On the origin: notes that GRANTED BY chooses the grantor of a privilege, as it does from PostgreSQL 19 on. */
+extern void ddl_note_grantor(DdlStatement *statement);
+
 /* On the origin: tells ddl_adapt_database_name() which of them are tagged. */
 extern void ddl_note_database_names(DdlStatement *statement);
 

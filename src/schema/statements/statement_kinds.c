@@ -9,11 +9,8 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
-#include "base/util/compat.h"
-#include "base/util/compat_query.h"
-#include "schema/relations/index_choices.h"
-#include "schema/relations/pending_detach.h"
 
+#include "base/util/compat.h"
 #include "log/sequences/interleaving.h"
 #include "schema/common/ddl_session.h"
 #include "schema/common/ddl_targets.h"
@@ -28,7 +25,9 @@
 #include "schema/locks/ddl_locks.h"
 #include "schema/relations/ddl_models.h"
 #include "schema/relations/ddl_rows.h"
+#include "schema/relations/index_choices.h"
 #include "schema/relations/like_copies.h"
+#include "schema/relations/pending_detach.h"
 #include "schema/relations/view_rows.h"
 #include "schema/replay/ddl_adapt.h"
 #include "schema/replay/ddl_checked.h"
@@ -221,9 +220,9 @@ static const StatementKind *const kinds[] = {
 			   .adapt = {ddl_adapt_database_name, security_labels_adapt}),
 
 	/* Schemas, extensions and the database */
-	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE | CONSTANTS_INDEXES,
+	REPLICATED(CreateSchemaStmt, .constants = CONSTANTS_LIKE | CONSTANTS_INDEXES | CONSTANTS_GRANTOR,
 			   .names_replicated = ddl_creates_replicated, .before = {ddl_note_new_owners},
-			   .describe = {ddl_resolve_text, ddl_models_note, like_copies_note, index_choices_note},
+			   .describe = {ddl_resolve_text, ddl_models_note, like_copies_note, index_choices_note, ddl_note_grantor},
 			   .adapt = {ddl_adapt_schema},
 			   .prepare = {ddl_models_create, origin_validity_assume},
 			   .finish = {ddl_models_drop, index_choices_follow, ddl_replay_missing_copies, like_copies_adapt}),
@@ -251,9 +250,9 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(DropRoleStmt, .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
 	REPLICATED(GrantRoleStmt, .targets = {ddl_target_database},
 			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
-	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED | CONSTANTS_DATABASES, .check = {ddl_check_names},
-			   .targets = {ddl_target_large_objects, ddl_target_granted},
-			   .describe = {ddl_sets_note, ddl_note_database_names},
+	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED | CONSTANTS_DATABASES | CONSTANTS_GRANTOR,
+			   .check = {ddl_check_names}, .targets = {ddl_target_large_objects, ddl_target_granted},
+			   .describe = {ddl_sets_note, ddl_note_database_names, ddl_note_grantor},
 			   .adapt = {ddl_adapt_roles, ddl_adapt_database_name, ddl_sets_adapt}),
 	REPLICATED(AlterDefaultPrivilegesStmt, .before = {ddl_note_new_owners},
 			   .adapt = {ddl_adapt_default_privileges}),
@@ -270,7 +269,7 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(DropUserMappingStmt, .adapt = {ddl_adapt_roles}),
 	REPLICATED(CreateFdwStmt), REPLICATED(AlterFdwStmt), REPLICATED(CreateForeignServerStmt),
 	REPLICATED(AlterForeignServerStmt), REPLICATED(CreatePublicationStmt),
-	REPLICATED(AlterPublicationStmt),
+	REPLICATED(AlterPublicationStmt, .targets = {ddl_target_publication}),
 
 	CONTAINER(DoStmt), CONTAINER(CallStmt), CONTAINER(PrepareStmt), CONTAINER(ExecuteStmt),
 	CONTAINER(ImportForeignSchemaStmt),
@@ -294,6 +293,7 @@ static const StatementKind *const kinds[] = {
 	LOCAL(VariableShowStmt), LOCAL(DiscardStmt), LOCAL(LoadStmt), LOCAL(DeclareCursorStmt),
 	LOCAL(FetchStmt), LOCAL(ClosePortalStmt), LOCAL(DeallocateStmt), LOCAL(ListenStmt),
 	LOCAL(UnlistenStmt),
+	FROM_19_ON(LOCAL(WaitStmt),)
 };
 
 const StatementKind *
@@ -301,8 +301,6 @@ statement_kind(const Node *statement)
 {
 	size_t		tag = nodeTag(statement);
 
-	if (IS_REPACK_COMMAND(statement))
-		return &refused;
 	return tag < lengthof(kinds) && kinds[tag] != NULL ? kinds[tag] : &refused;
 }
 

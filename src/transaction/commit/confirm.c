@@ -12,6 +12,9 @@
  * another machine.  The others get as long again, plus the time to abort readers that block them.
  * lock_timeout limits only the time for which a replica reports that it waits for a lock.
  *
+ * During a major upgrade, only an older server can tell whether a statement uses something that it
+ * lacks.  So a member with the oldest version must confirm too, even if it lags or has no vote.
+ *
  * A request can go unanswered: the replica may restart, or find its proposal queue full.  So the
  * writer repeats the request every second, to the nodes that have not confirmed yet.  This also
  * tells the replicas that the transaction is still alive.
@@ -75,6 +78,7 @@ typedef struct Confirmation
 	Deadline	next_request;
 	Deadline	others_due;		/* set by the first confirmation */
 	Deadline	replica_due;	/* set while no replica is applying the log */
+	Deadline	oldest_due;		/* the same for the members with the oldest version */
 	LockWait	lock_waits[QUORUM_MAX_MEMBERS]; /* in the order of status.members */
 } Confirmation;
 
@@ -150,6 +154,17 @@ is_replica(const MemberState *member)
 		!member->is_witness;
 }
 
+/* A data node's major version, by its last report, if that is older than ours.  Otherwise 0. */
+static int
+older_version_of(const MemberState *member)
+{
+	KnownNode	node;
+
+	if (!OLDEST_SERVER_CONFIRMS || member->is_witness || !known_nodes_find(member->node_id, &node))
+		return 0;
+	return node.report.server_version / 10000 < PG_MAJORVERSION_NUM ? node.report.server_version / 10000 : 0;
+}
+
 bool
 confirm_is_needed(void)
 {
@@ -161,7 +176,7 @@ confirm_is_needed(void)
 	status = palloc(sizeof(NodeStatus));
 	shmem_get_status(status);
 	for (int i = 0; i < status->member_count; i++)
-		has_replica |= is_replica(&status->members[i]);
+		has_replica |= is_replica(&status->members[i]) || older_version_of(&status->members[i]) != 0;
 	pfree(status);
 	return has_replica;
 }
@@ -185,17 +200,23 @@ needs_copy(const MemberState *member, const NodeReport *report)
 }
 
 static ReplicaState
-state_of(const MemberState *member)
+state_of_any(const MemberState *member)
 {
 	KnownNode	node;
 
-	if (!is_replica(member) || !is_in_contact(member))
+	if (!is_in_contact(member))
 		return REPLICA_LOST;
 	if (known_nodes_find(member->node_id, &node) &&
 		(node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING ||
 		 needs_copy(member, &node.report)))
 		return REPLICA_STOPPED;
 	return member->lag_ms > LAGGING_MS ? REPLICA_LAGGING : REPLICA_READY;
+}
+
+static ReplicaState
+state_of(const MemberState *member)
+{
+	return is_replica(member) ? state_of_any(member) : REPLICA_LOST;
 }
 
 static ReplicaState
@@ -222,17 +243,73 @@ is_unanswered(const Confirmation *confirmation, uint32 node_id)
 /* ---- asking ---- */
 
 static void
+ask(Confirmation *confirmation, const MemberState *member)
+{
+	if (list_member_int(confirmation->asked, (int) member->node_id))
+		return;
+	confirmation->asked = lappend_int(confirmation->asked, (int) member->node_id);
+	confirmation->next_request = 0;
+}
+
+static void
 choose_replicas(Confirmation *confirmation, ReplicaState best)
 {
+	for (int i = 0; i < confirmation->status.member_count; i++)
+		if (state_of(&confirmation->status.members[i]) == best)
+			ask(confirmation, &confirmation->status.members[i]);
+}
+
+/* is_in_contact() compares reports with each other, so it does not notice that the only other node is down. */
+static bool
+has_fresh_report(const MemberState *member)
+{
+	KnownNode	node;
+
+	return known_nodes_find(member->node_id, &node) && known_node_is_fresh(&node);
+}
+
+/* Asks the members with the oldest major version.  Returns whether one of them has yet to confirm. */
+static bool
+ask_oldest_servers(Confirmation *confirmation)
+{
+	const MemberState *oldest = NULL;
+	int			version = PG_MAJORVERSION_NUM;
+	bool		can_answer = false;
+
+	for (int i = 0; i < confirmation->status.member_count; i++)
+	{
+		int			older = older_version_of(&confirmation->status.members[i]);
+
+		if (older != 0 && older < version)
+			version = older;
+	}
 	for (int i = 0; i < confirmation->status.member_count; i++)
 	{
 		const MemberState *member = &confirmation->status.members[i];
 
-		if (state_of(member) != best || list_member_int(confirmation->asked, (int) member->node_id))
+		if (older_version_of(member) != version)
 			continue;
-		confirmation->asked = lappend_int(confirmation->asked, (int) member->node_id);
-		confirmation->next_request = 0;
+		if (list_member_int(confirmation->confirmed, (int) member->node_id))
+			return false;
+		oldest = member;
+		if (state_of_any(member) <= REPLICA_STOPPED || !has_fresh_report(member))
+			continue;
+		ask(confirmation, member);
+		can_answer = true;
 	}
+	if (oldest == NULL || can_answer)
+		confirmation->oldest_due = NO_DEADLINE;
+	else if (confirmation->oldest_due == NO_DEADLINE)
+		confirmation->oldest_due = deadline_in_ms(STOPPED_MS);
+	else if (deadline_has_passed(confirmation->oldest_due))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node \"%s\" runs PostgreSQL %d, and cannot confirm this transaction",
+						oldest->node_name, version),
+				 errdetail("DDL commits only after a node with the oldest major version has applied it, and no "
+						   "such node is applying the log. Nothing was committed."),
+				 errhint("Start, upgrade or remove that node.")));
+	return oldest != NULL;
 }
 
 static void
@@ -440,14 +517,18 @@ check_is_writer(void)
 static bool
 advance(Confirmation *confirmation)
 {
+	bool		awaits_oldest;
+
 	check_is_writer();
 	read_answers(confirmation);
 	shmem_get_status(&confirmation->status);
+	awaits_oldest = ask_oldest_servers(confirmation);
 	if (confirmation->confirmed == NIL)
 	{
 		ReplicaState best = best_state(&confirmation->status);
+		bool		needs_no_replica = best == REPLICA_LOST && has_quorum_without_replicas(&confirmation->status);
 
-		if (best == REPLICA_LOST && has_quorum_without_replicas(&confirmation->status))
+		if (needs_no_replica && !awaits_oldest)
 		{
 			ereport(WARNING,
 					(errmsg("DDL is committed without confirmation by a replica"),
@@ -456,11 +537,12 @@ advance(Confirmation *confirmation)
 							 "catch up.")));
 			return true;
 		}
-		check_replica_is_due(confirmation, best);
+		if (!needs_no_replica)
+			check_replica_is_due(confirmation, best);
 		if (best > REPLICA_STOPPED)
 			choose_replicas(confirmation, best);
 	}
-	else if (!awaits_others(confirmation))
+	else if (!awaits_oldest && !awaits_others(confirmation))
 		return true;
 	check_lock_timeout(confirmation);
 	if (confirmation->asked != NIL && interval_is_due(&confirmation->next_request, REPEAT_MS))
@@ -481,7 +563,7 @@ confirm_wait(WriteSetHeader *chunks)
 	confirmation->chunks = chunks;
 	confirmation->next_index = turn_chosen_index() + 1;
 	confirmation->began_us = monotonic_us();
-	confirmation->replica_due = NO_DEADLINE;
+	confirmation->replica_due = confirmation->oldest_due = NO_DEADLINE;
 	open_requests_await_answers();
 	is_confirmed = advance(confirmation);	/* sends the first request */
 	chunks_await(chunks);

@@ -343,6 +343,21 @@ late_barrier_query(QueryDesc *query)
 	snapshot_mark_covered(query->snapshot);
 }
 
+void
+late_barrier_key_check(void)
+{
+	if (owes_credit)
+		leave_hint();
+	if (IsolationUsesXactSnapshot())
+		check_transaction(GetTransactionSnapshot(), !has_waited);
+	else if (!has_waited)		/* otherwise the snapshot was taken after the wait */
+	{
+		if (!wait_once())
+			report_no_linearizable_read();
+		renew_call_snapshot();
+	}
+}
+
 static bool
 locks_replicated_table(Node *statement)
 {

@@ -55,6 +55,9 @@ extern void transaction_check_snapshot(Snapshot snapshot);
 extern void late_barrier_query(QueryDesc *query);
 extern void late_barrier_utility(Node *statement);
 
+/* Before a foreign key check that runs no query.  The active snapshot is the check's own. */
+extern void late_barrier_key_check(void);
+
 /* Before a parallel query runs: tells its workers whether they need a barrier of their own. */
 extern void late_barrier_inform_workers(const QueryDesc *query);
 

@@ -28,6 +28,7 @@
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/hook_call.h"
 #include "base/util/relation_name.h"
 #include "transaction/capture/capture.h"
@@ -118,7 +119,11 @@ quarantine_start(QueryCall *call)
 void
 quarantine_utility(UtilityCall *call)
 {
-	if (IsA(call->statement->utilityStmt, CopyStmt) && ((CopyStmt *) call->statement->utilityStmt)->relation != NULL && may_be_quarantined())
-		refuse_if_quarantined(RangeVarGetRelid(((CopyStmt *) call->statement->utilityStmt)->relation, AccessShareLock, true));
+	const CopyStmt *copy = (CopyStmt *) call->statement->utilityStmt;
+	ListCell   *cell;
+
+	if (IsA(copy, CopyStmt) && copy->relation != NULL && may_be_quarantined())
+		foreach(cell, relation_with_partitions(RangeVarGetRelid(copy->relation, AccessShareLock, true)))
+			refuse_if_quarantined(lfirst_oid(cell));
 	utility_goes_on(call);
 }

@@ -360,6 +360,16 @@ barrier_finish(QueryCall *call)
 	PG_END_TRY();
 }
 
+/* What barrier_start() does for the query that older servers run instead. */
+void
+barrier_before_key_check(const PlannedStmt *plan)
+{
+	if (may_need_late_barrier() && !(alters_table && plan_blocks_apply(plan)))
+		late_barrier_key_check();
+	if (first_snapshot_has_gap())
+		exact_snapshot_report_gap();
+}
+
 static void
 run_query_in_utility(UtilityCall *call)
 {

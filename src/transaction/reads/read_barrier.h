@@ -52,6 +52,11 @@ extern bool utility_merely_starts_query(Node *statement);
 /* Does the plan use a replicated table that this transaction has locked against writes? */
 extern bool plan_blocks_apply(const PlannedStmt *plan);
 
+/* ---- read_barrier.c ---- */
+
+/* For foreign_key_checks.h; the plan only names the table.  May replace the active snapshot. */
+extern void barrier_before_key_check(const PlannedStmt *plan);
+
 /* ---- point_write.c ---- */
 
 /* Is it an UPDATE or DELETE of one row by its primary key, that reads nothing else? */

@@ -404,7 +404,12 @@ copy_needs_read_barrier(const CopyStmt *statement)
 		return replicated_schemas_exist();	/* the wait may bring the table */
 	if (barrier_is_deferred() && !is_replicated(relid))
 		return false;
-	return statement->is_from ? fires_reading_trigger(relid, CMD_INSERT) : is_replicated(relid);
+	if (statement->is_from)
+		return fires_reading_trigger(relid, CMD_INSERT);
+
+	/* From PostgreSQL 19 on, COPY TO also reads the partitions of a table. */
+	return is_replicated(relid) ||
+		(get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && relation_has_replicated_schema(relid));
 }
 
 static bool

@@ -136,6 +136,29 @@ foreach my $statement ('GRANT MAINTAIN ON parent TO team',
 	next if $new->sql('SHOW server_version_num') < 180000 || $old->sql('SHOW server_version_num') >= 170000;
 	like($new->query($statement)->{stderr}, qr/ERROR: .*old_log_1/, "refused: $statement");
 }
+
+# The first two run on the older server too, but mean something else there.
+if ($new->sql('SHOW server_version_num') >= 190000 && $old->sql('SHOW server_version_num') < 190000)
+{
+	foreach my $statement ('GRANT SELECT ON heir TO aloof GRANTED BY CURRENT_USER',
+		'CREATE AGGREGATE tally(*) (SFUNC = int8inc, STYPE = int8, INITCOND = 0, SUPPORT = int8inc_support)',
+		'CREATE PUBLICATION p FOR ALL SEQUENCES', 'CREATE TABLE wide (id oid8)')
+	{
+		like($new->query($statement)->{stderr}, qr/ERROR: .*old_log_1/, "refused: $statement");
+	}
+
+	# The older node must be asked even without a vote, and nothing else can stand in for it.
+	$cluster->switch_over($new) if $new->status('role') ne 'leader';
+	$new->sql(q{SELECT quorum.demote_node('old_log_1')}, timeout => 60);
+	like($new->query('CREATE TABLE wide (id oid8)')->{stderr}, qr/ERROR: .*old_log_1.*oid8/, 'an older node without a vote refuses too');
+	run_on($new, 'CREATE TABLE narrow (id oid)');
+	$old->stop;
+	$new->refuses('DDL while the older node is down', 'CREATE TABLE wide (id oid8)', '55000', qr/"old_log_1" runs PostgreSQL 1\d, and cannot confirm/);
+	$new->sql('INSERT INTO narrow VALUES (1)');
+	$old->start;
+	run_on($new, 'INSERT INTO narrow VALUES (2)');
+	is($old->sql('SELECT count(*) FROM narrow'), 2, 'the older node catches up afterwards');
+}
 assert_equal_definitions($new, 'after the refusals');
 
 done_testing();

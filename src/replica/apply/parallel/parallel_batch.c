@@ -103,8 +103,11 @@ parallel_batch_begin(int workers)
 
 	/*
 	 * Logical decoding expects a row right after its TOAST chunks, and its consumers expect the
-	 * order of the origin.  Looking for slots would not do, since one may be on a standby.
+	 * order of the origin.  Looking for slots would not do, since one may be on a standby.  From
+	 * PostgreSQL 19 on, decoding can be turned on at any time, but a new slot skips the transactions
+	 * that have an ID by then.
 	 */
+	(void) GetTopTransactionId();
 	current->only_prefetch = XLogLogicalInfoActive();
 
 	/* Each worker may lock every table of the round.  Leave half of the lock table to clients. */

@@ -42,13 +42,13 @@ static int	commands = 0;		/* of the statements that have ended in the current tr
 static bool is_running = false;	/* the statement is running */
 static List *tables = NIL;		/* OIDs, in TopMemoryContext */
 
-static bool
-has_option(const VacuumStmt *statement, const char *name)
+bool
+maintenance_has_option(const List *options, const char *name)
 {
 	bool		is_on = false;
 	ListCell   *cell;
 
-	foreach(cell, statement->options)
+	foreach(cell, options)
 		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0)
 			is_on = defGetBoolean(lfirst(cell));
 	return is_on;
@@ -62,14 +62,20 @@ vacuum_can_be_logged(void)
 		TransactionIdPrecedes(ReadNextTransactionId(), TransamVariables->xidWarnLimit);
 }
 
-/* Returns a mask of REPEAT_ANALYZE and REPEAT_VACUUM.  VACUUM FULL rewrites the files of one node only. */
+/* Returns a mask of REPEAT_ANALYZE and REPEAT_VACUUM.  A rewrite concerns the files of one node only. */
 static int
-commands_to_repeat(const VacuumStmt *statement)
+commands_to_repeat(Node *node)
 {
-	if (!statement->is_vacuumcmd)
+	const VacuumStmt *vacuum = (VacuumStmt *) node;
+
+	if (IsA(node, RepackStmt))
+		return maintenance_has_option(((RepackStmt *) node)->params, "analyze") ? REPEAT_ANALYZE : 0;
+	if (!IsA(node, VacuumStmt))
+		return 0;
+	if (!vacuum->is_vacuumcmd)
 		return REPEAT_ANALYZE;
-	return (has_option(statement, "analyze") ? REPEAT_ANALYZE : 0) |
-		(!has_option(statement, "full") && vacuum_can_be_logged() ? REPEAT_VACUUM : 0);
+	return (maintenance_has_option(vacuum->options, "analyze") ? REPEAT_ANALYZE : 0) |
+		(!maintenance_has_option(vacuum->options, "full") && vacuum_can_be_logged() ? REPEAT_VACUUM : 0);
 }
 
 /* The other nodes would find an unlogged table, or one with local rows, empty or different. */
@@ -155,8 +161,7 @@ analyzed_tables_xact(XactEvent event)
 void
 analyzed_tables_utility(UtilityCall *call)
 {
-	Node	   *node = call->statement->utilityStmt;
-	int			repeated = IsA(node, VacuumStmt) ? commands_to_repeat((VacuumStmt *) node) : 0;
+	int			repeated = commands_to_repeat(call->statement->utilityStmt);
 
 	/* An extension's script runs on each node. */
 	if (repeated == 0 || is_running || am_apply_worker ||

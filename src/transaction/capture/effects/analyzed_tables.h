@@ -16,6 +16,9 @@ extern void analyzed_tables_utility(UtilityCall *call);
 /* ANALYZE, VACUUM and REINDEX need no quorum, so they must not fail on a replica or a node that is cut off. */
 extern bool maintenance_can_be_logged(void);
 
+/* Whether a Boolean option of VACUUM or REPACK is on. */
+extern bool maintenance_has_option(const List *options, const char *name);
+
 /* Called by hooks.c at the events of each transaction. */
 extern void analyzed_tables_xact(XactEvent event);
 

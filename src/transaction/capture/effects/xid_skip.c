@@ -28,6 +28,7 @@
 
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/leader_term.h"
 #include "transaction/capture/effects/xid_skip.h"
@@ -86,7 +87,7 @@ must_wait_for_slot(void)
 	if (pg_atomic_read_u64(&LeaderTermShmem->held_index) != NO_LEADER_TERM)
 		return false;
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-	for (int i = 0; i < max_replication_slots && !is_building; i++)
+	for (int i = 0; i < ALL_SLOT_COUNT && !is_building; i++)
 	{
 		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 

@@ -31,8 +31,10 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat_query.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/capture.h"
@@ -41,6 +43,7 @@
 #include "transaction/capture/keys/serializable.h"
 #include "transaction/capture/keys/unwritten_rows.h"
 #include "transaction/capture/rows/written_tables.h"
+#include "transaction/sessions/writer.h"
 
 
 /* The functions of the node types that are wrapped here; the same for all nodes of a type. */
@@ -299,7 +302,10 @@ note_query(QueryDesc *query)
 
 	if (plan_walk.is_serializable)
 		serializable_note_snapshot();
-	if (!note_tables(plan))
+
+	/* The plan of an INSERT into a partitioned table names none of the partitions. */
+	if (!note_tables(plan) && !((plan->commandType == CMD_INSERT || plan->hasModifyingCTE) &&
+								writer_is_multi_primary() && replicated_schemas_exist()))
 		return;
 	if (plan_walk.is_serializable && plan->parallelModeNeeded)
 		note_all_as_read(plan);
@@ -345,15 +351,21 @@ locks_note_parsed(Query *query)
 
 /* ---- other statements ---- */
 
-/* COPY of a table reads it without a plan. */
+/* COPY of a table reads it without a plan, and from PostgreSQL 19 on its partitions too. */
 static void
 note_copied_table(const CopyStmt *copy)
 {
-	Oid			relid = copy->relation != NULL && !copy->is_from ? RangeVarGetRelid(copy->relation, NoLock, true) : InvalidOid;
-	const ReplicatedTable *table = OidIsValid(relid) && IsolationIsSerializable() ? active_table(relid) : NULL;
+	ListCell   *cell;
 
-	if (table != NULL)
-		certified_keys_add_table_read(table->table_id, relid);
+	if (copy->relation == NULL || copy->is_from || !IsolationIsSerializable())
+		return;
+	foreach(cell, relation_with_partitions(RangeVarGetRelid(copy->relation, NoLock, true)))
+	{
+		const ReplicatedTable *table = active_table(lfirst_oid(cell));
+
+		if (table != NULL)
+			certified_keys_add_table_read(table->table_id, lfirst_oid(cell));
+	}
 }
 
 /* The frequent ones that take no lock of a table but through a plan. */

@@ -5,6 +5,7 @@
  * A row stays locked until the end of the transaction, and nothing is captured, if the condition of ON CONFLICT DO UPDATE … WHERE is false, if a
  * BEFORE ROW trigger returns NULL, if the newest version of the row, that was waited for, no longer qualifies, or if another row of a join could
  * not be locked.  The first is seen where it happens: the condition is replaced in the executor's state by one that calls the original.
+ * So is the row that ON CONFLICT DO SELECT FOR … locks, whatever the condition says.
  * The others are seen when the node that locks asks for its next row, and has not written, or not returned, the last one.
  *
  * Must never change what the statement does.
@@ -26,10 +27,13 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 #include "transaction/capture/keys/row_keys.h"
 #include "transaction/capture/keys/unwritten_rows.h"
+#include "transaction/sessions/writer.h"
 
 static const ReplicatedTable *
 active_table(Relation relation)
@@ -106,12 +110,13 @@ find_locked_version(Relation relation, ItemPointer row)
 	return false;
 }
 
-/* ---- ON CONFLICT DO UPDATE … WHERE ---- */
+/* ---- ON CONFLICT DO UPDATE … WHERE, and DO SELECT FOR … ---- */
 
 typedef struct WatchedCondition
 {
 	ExprState	state;			/* stands in for the original */
-	ExprState  *original;
+	ExprState  *original;		/* NULL: there is no WHERE clause */
+	bool		never_writes;
 	CertifierMode mode;
 } WatchedCondition;
 
@@ -119,10 +124,10 @@ static Datum
 evaluate_condition(ExprState *state, ExprContext *context, bool *is_null)
 {
 	WatchedCondition *condition = (WatchedCondition *) state;
-	Datum		result = condition->original->evalfunc(condition->original, context, is_null);
+	bool		holds = ExecQual(condition->original, context);
 	TupleTableSlot *existing = context->ecxt_scantuple;
 
-	if (!DatumGetBool(result) && existing != NULL && OidIsValid(existing->tts_tableOid))
+	if ((!holds || condition->never_writes) && existing != NULL && OidIsValid(existing->tts_tableOid))
 	{
 		Relation	relation = relation_open(existing->tts_tableOid, NoLock);
 		const ReplicatedTable *table = active_table(relation);
@@ -133,25 +138,62 @@ evaluate_condition(ExprState *state, ExprContext *context, bool *is_null)
 		MemoryContextSwitchTo(old_context);
 		relation_close(relation, NoLock);
 	}
-	return result;
+	*is_null = false;
+	return BoolGetDatum(holds);
+}
+
+static CertifierMode
+mode_of_conflict(ModifyTableState *node, ResultRelInfo *target, LockClauseStrength strength)
+{
+	switch (strength)
+	{
+		case LCS_FORKEYSHARE:
+			return CERTIFIER_KEY_SHARE;
+		case LCS_FORSHARE:
+			return CERTIFIER_SHARE;
+		case LCS_FORNOKEYUPDATE:
+			return CERTIFIER_NO_KEY_UPDATE;
+		case LCS_FORUPDATE:
+			return CERTIFIER_UPDATE;
+		default:
+			return ExecUpdateLockMode(node->ps.state, target) == LockTupleExclusive ?
+				CERTIFIER_UPDATE : CERTIFIER_NO_KEY_UPDATE;
+	}
+}
+
+/* A partition can get a condition of its own while the statement runs, and that one is not watched. */
+static void
+refuse_partitioned_target(Relation relation)
+{
+	if (relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && writer_is_multi_primary() &&
+		relation_has_replicated_schema(RelationGetRelid(relation)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("ON CONFLICT DO SELECT cannot lock rows of partitioned table \"%s\" in multi-primary mode",
+						RelationGetRelationName(relation)),
+				 errdetail("The other nodes would not respect the row lock."),
+				 errhint("Use ON CONFLICT DO NOTHING, and lock the row with SELECT.")));
 }
 
 static void
 watch_condition(ModifyTableState *node, ResultRelInfo *target)
 {
 	OnConflictActionState *conflict = target->ri_onConflict;
+	const ModifyTable *plan = (ModifyTable *) node->ps.plan;
+	LockClauseStrength strength = CONFLICT_LOCK_STRENGTH(plan);
 	WatchedCondition *condition;
 
-	if (((ModifyTable *) node->ps.plan)->onConflictAction != ONCONFLICT_UPDATE || conflict == NULL ||
-		conflict->oc_WhereClause == NULL)
+	if (strength != LCS_NONE)
+		refuse_partitioned_target(target->ri_RelationDesc);
+	else if (plan->onConflictAction != ONCONFLICT_UPDATE || conflict == NULL || conflict->oc_WhereClause == NULL)
 		return;
 	condition = MemoryContextAllocZero(node->ps.state->es_query_cxt, sizeof(WatchedCondition));
 	condition->state.type = T_ExprState;
 	condition->state.flags = EEO_FLAG_IS_QUAL;
 	condition->state.evalfunc = evaluate_condition;
 	condition->original = conflict->oc_WhereClause;
-	condition->mode = ExecUpdateLockMode(node->ps.state, target) == LockTupleExclusive ?
-		CERTIFIER_UPDATE : CERTIFIER_NO_KEY_UPDATE;
+	condition->never_writes = strength != LCS_NONE;
+	condition->mode = mode_of_conflict(node, target, strength);
 	conflict->oc_WhereClause = &condition->state;
 }
 
