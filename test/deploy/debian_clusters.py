@@ -113,12 +113,14 @@ def followers():
 
 
 def prepare_host():
-    for directory in ("/run", "/usr/local/bin"):
+    for directory in ("/run", "/usr/local/bin", "/etc/sudoers.d"):
         run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", directory)
     run("mount", "--bind", "/usr/share/postgresql-common/createcluster.conf",  # Debian's defaults
         "/etc/postgresql-common/createcluster.conf")
     run("mkdir", "-p", WORK, *DIRECTORIES.split())
     Path("/usr/local/bin/quorumctl").symlink_to(f"/usr/lib/postgresql/{OLD}/bin/quorumctl")
+    # Unlike that of Debian 12 and 13, the sudo of sid does not search /usr/local.
+    Path("/etc/sudoers.d/path").write_text('Defaults secure_path="/usr/local/bin:/usr/sbin:/usr/bin"\n')
     run("ip", "-batch", "-", input="link set lo up\nlink add site type bridge\n"
         f"address add {NETWORK}.254/24 dev site\nlink set site up\n")
 
