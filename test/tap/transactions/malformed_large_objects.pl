@@ -13,7 +13,7 @@ my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build_module('apply_large_object', '-Wl,-Bsymbolic', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",
 	map { "$sources/$_.c" } qw(tables/large_object_apply log/rows/large_object_changes log/entries/writeset
-		log/entries/certifier log/entries/table_uses base/util/compat));
+		log/entries/certifier log/entries/table_uses base/util/compat base/util/compat_settings));
 my $client = WireClient->new($node);
 $client->value("CREATE FUNCTION apply_large_object(bytea) RETURNS void LANGUAGE c STRICT AS '$module';
 	CREATE ROLE nobody; CREATE ROLE author");

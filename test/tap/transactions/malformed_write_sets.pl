@@ -22,7 +22,7 @@ my $module = PowerLoss::build_module('fuzz_writesets', "-I$sources",
 		log/rows/object_names log/rows/name_reader log/rows/type_parts log/rows/domain_checks log/rows/value_risk
 		log/rows/catalog_values log/rows/compressed_value log/rows/lz4_block log/rows/stored_jsonb
 		schema/common/ddl_record schema/definitions/definition_record base/catalog/table_checksum base/util/attempt
-		base/util/fixed_settings base/util/relation_cache base/util/relcache_callbacks base/util/compat));
+		base/util/fixed_settings base/util/relation_cache base/util/relcache_callbacks base/util/compat base/util/compat_settings));
 $node->sql(<<"SQL");
 CREATE FUNCTION fuzz_writesets(regclass, bigint, int) RETURNS text LANGUAGE c AS '$module';
 CREATE TYPE mood AS ENUM ('sad', 'glad');
