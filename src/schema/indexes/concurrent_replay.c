@@ -54,6 +54,12 @@
 #include "tables/table_definition.h"
 #include "transaction/sessions/writer.h"
 
+/*
+ * From PostgreSQL 19 on, a concurrent detach adds no CHECK constraint, so a replica does as the origin
+ * did.  A script has already created the constraint with the table.
+ */
+static bool origin_added_constraint = false;
+
 #define LARGE_TABLE_BLOCKS 1024 /* 8 MB: an index of it is built in some 100 ms */
 
 /* ---- dropping an index ---- */
@@ -99,6 +105,7 @@ concurrent_replay_xact(XactEvent event)
 	List	   *indexes = retired;
 	ListCell   *cell;
 
+	origin_added_constraint = false;
 	retired = NIL;
 	if (event != XACT_EVENT_PRE_COMMIT)
 		return;
@@ -264,6 +271,8 @@ concurrent_replay_step(DdlStatement *statement)
 	Node	   *node = statement->node;
 	DdlStep		step = statement->record.step;
 
+	origin_added_constraint = step == DDL_STEP_FIRST && statement->record.effects != NULL &&
+		strchr(statement->record.effects, '+') != NULL;
 	if (step == DDL_STEP_WHOLE)
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
@@ -366,7 +375,7 @@ set_detach_pending(Oid parent, Oid partition, bool is_pending)
 static void
 begin_detach(const UtilityCall *call, Oid parent, Oid partition)
 {
-	Constraint *constraint = constraint_for_bound(parent, partition);
+	Constraint *constraint = origin_added_constraint ? constraint_for_bound(parent, partition) : NULL;
 	ListCell   *cell;
 
 	/* These are among the entry's certified keys, which protect only what apply locks. */
