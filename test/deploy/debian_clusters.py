@@ -166,7 +166,10 @@ def test_upgrade(writer):
     identity = "SELECT node_name, (SELECT cluster_id FROM quorum.log_lineage(0) LIMIT 1) FROM quorum.status"
     for machine in [*followers(), leader()]:
         before = machine.sql(identity)
-        machine.shell(block("docs/RUNBOOK.md", "debian_clusters", "pg_upgradecluster"))
+        commands = block("docs/RUNBOOK.md", "debian_clusters", "pg_upgradecluster")
+        if NEW == "19":  # pgTAP is installed for 18, and has no package for 19 yet
+            commands = commands.replace("--no-start", "--no-start --force-packages")
+        machine.shell(commands)
         machine.wait_for("SELECT has_quorum FROM quorum.status", "t")
         check(f"{machine.name} runs PostgreSQL {NEW}", machine.sql("SHOW server_version_num")[:2], NEW)
         check("as the same member", machine.sql(identity), before)
