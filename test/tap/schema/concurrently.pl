@@ -126,7 +126,8 @@ sub check_mode
 	goes_on($writer, 'INSERT INTO p VALUES (2)', 'writers go on beside DETACH PARTITION, which waits for a reader on another node');
 	let_finish(@pair, 'DETACH PARTITION');
 	all_show($partitions, 'p2', 'the partition is detached on all nodes');
-	all_show($constraints, q{p1_k_check CHECK (((k IS NOT NULL) AND (k = ANY ('{1,11}'::integer[])))), p1_pkey PRIMARY KEY (k)}, 'with its bound as a constraint');
+	my $bound = QuorumCluster::server_version() < 19 ? q{p1_k_check CHECK (((k IS NOT NULL) AND (k = ANY ('{1,11}'::integer[])))), } : '';
+	all_show($constraints, "${bound}p1_pkey PRIMARY KEY (k)", 'with its bound as a constraint, before PostgreSQL 19');
 
 	$leader->sql('ALTER TABLE p ATTACH PARTITION p1 FOR VALUES IN (1, 11)');
 	cancel(held_up($leader, 'BEGIN; SELECT FROM p', 'ALTER TABLE p DETACH PARTITION p1 CONCURRENTLY'));
