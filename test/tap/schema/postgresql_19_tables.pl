@@ -136,4 +136,15 @@ is($second->sql(q{CHECKPOINT (FLUSH_UNLOGGED); SELECT data FROM pg_logical_slot_
 	'table public.parent: INSERT: id[integer]:70 v[integer]:7', 'a local slot decodes the rows of other nodes');
 
 $cluster->assert_same_digest($_) foreach qw(parent child other);
+
+# ---- partitions, which need a replicated schema
+
+$first->sql(q{CREATE SCHEMA app; SELECT quorum.replicate_schema('app')}, timeout => 120);
+$first->sql(q{
+	CREATE TABLE app.whole (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE app.part PARTITION OF app.whole DEFAULT;
+	INSERT INTO app.whole VALUES (1)});
+$select = 'INSERT INTO app.whole VALUES (1) ON CONFLICT (id) DO SELECT';
+is($second->sql("$select RETURNING id"), 1, 'DO SELECT reads a partitioned table');
+$second->refuses('but cannot lock its rows in multi-primary mode', "$select FOR UPDATE RETURNING id", '0A000', qr/partitioned table/);
+
 done_testing();
