@@ -186,7 +186,7 @@ uninstall-units: uninstall-quorumctl
 	$(if $(HAS_SYSTEMD),ls /usr/lib/postgresql/*/lib/quorumctl/*.timer >/dev/null 2>&1 || \
 		{ rm -f $(addprefix $(UNIT_DIRECTORY)/,$(UNITS)) && systemctl daemon-reload; })
 
-# Logical decoding reaches these output plugins through our library: see src/replica/decoding/plugin_wrapper.c.
+# Logical decoding reaches these output plugins through our library: see src/cdc/decoding/plugin_wrapper.c.
 WRAPPED_PLUGINS = pgoutput test_decoding wal2json decoderbufs
 .PHONY: install-plugin-links uninstall-plugin-links
 install: install-plugin-links

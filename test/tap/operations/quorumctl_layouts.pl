@@ -1,7 +1,7 @@
 # Tier: soak
 # quorumctl on servers as people have them: other languages, configuration and certificates in any
 # directory, and WAL on its own volume.  Also options that cannot take effect, and progress.
-# test/deploy/hosts.py has host names that resolve to loopback.
+# test/deploy/systemd_hosts.py has host names that resolve to loopback.
 use strict;
 use warnings;
 use lib 'test/lib';
