@@ -85,7 +85,7 @@ class Cluster:
         self.writes = layout.writes
         self.was_multi_primary = layout.writes == 'any'
         self.may_copy = set(self.nodes)     # the nodes that were told to copy the tables
-        self.damaged = set()                # the nodes from which the test has taken a row
+        self.damaged = {}                   # for each node, the keys of the rows that it has lost
         self.blocked = set()                # the nodes on which a local view has blocked a migration
         self.clones = set()                 # they have inherited the local objects of another node
 

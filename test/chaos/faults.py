@@ -532,7 +532,7 @@ def lose_row(nemesis, node):
     if leader.attempt(f'INSERT INTO {table} (id) VALUES ({key})', 5, cluster.database) is None:
         return
     cluster.may_copy.add(node)
-    cluster.damaged.add(node)
+    cluster.damaged.setdefault(node, set()).add(key)
     node.attempt(f'SELECT lose_row(tableoid, ctid) FROM {table} WHERE id = {key}', 5, cluster.database)
 
     def is_repaired():

@@ -114,9 +114,16 @@ class ServerLogs:
                   or node in self.failed_checkpoints and EXPECTED.match(f'failed checkpoint {summary}')
                   or node in self.failed_starts and EXPECTED.match(f'failed start {summary}')
                   or self.cluster.damaged and EXPECTED.match(f'lost row {summary}')
+                  or self._misses_lost_row(node, summary, detail)
                   or node in self.cluster.blocked and EXPECTED.match(f'blocked {summary}')
                   or self.cluster.layout.few_workers and EXPECTED.match(f'few workers {summary}')):
             self.journal.report('log', summary, detail, fatal='is quarantined' in summary)
+
+    def _misses_lost_row(self, node, summary, detail):
+        """A write can reach the row that the test has taken from this node before a check does."""
+        keys = self.cluster.damaged.get(node)
+        return (keys and EXPECTED.match(f'own lost row {summary}')
+                and all(int(key) in keys for key in re.findall(r'Key \(id\)=\((\d+)\)', detail)))
 
     def _scan_cores(self, node, cores):
         for core in cores:
