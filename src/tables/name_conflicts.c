@@ -133,6 +133,24 @@ name_conflicts_free_part_names(const char *schema_name, const char *definition, 
 	}
 }
 
+void
+name_conflicts_take_part_names(const char *schema_name, const char *definition, const List *outdated)
+{
+	Oid			schema = get_namespace_oid(schema_name, true);
+	List	   *names = outdated != NIL ? table_definition_part_names(definition) : NIL;
+	ListCell   *cell;
+
+	foreach(cell, names)
+	{
+		Oid			other = get_relname_relid(lfirst(cell), schema);
+
+		if (OidIsValid(other) && list_member_oid(outdated, table_of_part(other)) &&
+			internal_query_value("SELECT 1 FROM pg_index WHERE indexrelid = $1 AND NOT indisunique",
+								 OID_PARAMETER(other)) == NULL)
+			run_sql(psprintf("ALTER TABLE %s RENAME TO " ASIDE_FORMAT, qualified_name_of(other), other));
+	}
+}
+
 char *
 name_conflicts_describe(void)
 {

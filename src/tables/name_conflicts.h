@@ -20,6 +20,12 @@
 extern void name_conflicts_free_part_names(const char *schema_name, const char *definition, Oid relid);
 
 /*
+ * The same for keys and sequences of the given tables, without a warning.  These are no local objects: their
+ * tables are about to be altered (table_conform.h), which gives them the cluster's names.
+ */
+extern void name_conflicts_take_part_names(const char *schema_name, const char *definition, const List *outdated);
+
+/*
  * Frees the relation's name.  If local objects depend on it, they would go on using the old relation, so this
  * raises the error of table_dependents_refuse() instead.
  */

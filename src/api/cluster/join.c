@@ -43,6 +43,7 @@
 #include "schema/databases/database_files.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
+#include "transaction/sessions/refusal.h"
 #include "transaction/sessions/writer.h"
 
 #define STATUS_INTERVAL_MS 50
@@ -449,6 +450,8 @@ wait_for_own_sequences(void)
 	while (interleaving_is_joining())
 	{
 		refuse_failed_apply();
+		if (shmem_node_is_out())
+			report_node_is_out();
 		shmem_wake_apply();		/* it skips a table that is locked, and then sleeps */
 		wait_for_change(STATUS_INTERVAL_MS, JOIN_GOES_ON);
 	}

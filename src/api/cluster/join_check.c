@@ -29,6 +29,7 @@
 #include "base/node/former_member.h"
 #include "base/util/internal_query.h"
 #include "log/rows/large_object_changes.h"
+#include "replica/resync/former_tables.h"
 #include "schema/dump/copy_locks.h"
 #include "tables/defined_table.h"
 #include "transaction/remote/catalog_difference.h"
@@ -336,11 +337,13 @@ refuse_if_migrated(PeerConnection *leader, const char *history)
 
 /* Does this node rejoin with its old copy of the table?  The initial sync then alters that as needed. */
 static bool
-is_former_copy(const IncomingTable *table)
+is_former_copy(const IncomingTable *table, const char *table_id)
 {
 	const FormerMember *record = former_member_get();
 	Oid			relid = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
 
+	if (!OidIsValid(relid))
+		return OidIsValid(former_table_by_id((uint64) strtoi64(table_id, NULL, 10)));
 	return record != NULL && record->is_rejoining && list_member_oid(record->tables, relid) &&
 		strcmp(table->schema_name, "quorum") != 0 && defined_table_wrong_owner(relid, table->definition) == NULL;
 }
@@ -513,7 +516,7 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 		reason = table_unfit_reason(table->schema_name, table->table_name, table->shape, &has_rows);
 		if (reason == NULL)
 			reason = differs_reason(leader, table, table_id, &missing);
-		if (keep_rows && is_active && is_former_copy(table))
+		if (keep_rows && is_active && is_former_copy(table, table_id))
 			has_rows = has_former_copies = true;
 		else if (reason != NULL)
 		{

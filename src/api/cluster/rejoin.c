@@ -20,9 +20,12 @@
 #include "catalog/namespace.h"
 #include "executor/spi.h"
 #include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/timestamp.h"
 
 #include "api/cluster/inherited_logins.h"
 #include "api/cluster/join.h"
@@ -30,16 +33,21 @@
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/config.h"
 #include "base/node/former_member.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/internal_query.h"
+#include "base/util/lock_timer.h"
 #include "base/util/relation_name.h"
+#include "replica/resync/former_tables.h"
 #include "replica/resync/missed_ddl.h"
 #include "tables/name_conflicts.h"
 #include "tables/table_dependents.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
+
+#define BLOCKER_CHECK_MS 200
 
 PG_FUNCTION_INFO_V1(quorum_rejoin_cluster);
 
@@ -132,8 +140,8 @@ refuse_running_member(void)
 }
 
 /*
- * Returns statements for the renames of marked tables that this node has missed.  Leaving forgets the table
- * IDs, and the join matches tables by name.
+ * Returns statements for the renames of marked tables that this node has missed.  The join matches tables by
+ * name.  It also follows a later rename (replica/resync/former_tables.h), but then copies all rows.
  */
 static List *
 missed_renames(PeerConnection *leader)
@@ -303,6 +311,24 @@ remove_predecessors(PeerConnection *leader, const char *node_name, const char *c
 	}
 }
 
+/*
+ * Timer handler, run in signal context.  The lock watcher aborts the transactions that this session has waited
+ * for too long, as it does for a resync.  Another change of membership (lock_membership()) is left to finish.
+ */
+static void
+check_blockers(void)
+{
+	const LOCK *lock = *(LOCK *volatile *) &MyProc->waitLock;
+	TimestampTz since = (TimestampTz) pg_atomic_read_u64(&MyProc->waitStart);
+
+	if (lock == NULL || since == 0 ||
+		(lock->tag.locktag_type == LOCKTAG_OBJECT && MyProc->waitLockMode == ShareUpdateExclusiveLock) ||
+		!TimestampDifferenceExceeds(since, GetCurrentTimestamp(), quorum_lock_grace_period_ms))
+		return;
+	pg_atomic_write_u32(&QuorumShmem->impatient_pid, (uint32) MyProcPid);
+	shmem_wake_watcher();
+}
+
 Datum
 quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 {
@@ -312,6 +338,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	PeerConnection *leader;
 	List	   *renames;
 	List	   *drops;
+	List	   *copies;
 	ListCell   *cell;
 
 	require_shared_state();
@@ -336,16 +363,20 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	remove_predecessors(leader, node_name, conninfo);
 	inherited_logins_disable(leader, node_name, conninfo);	/* after leaving, nothing shows that this is a copy */
 	peer_close(leader);
+	lock_timer_start(check_blockers, BLOCKER_CHECK_MS);
+	copies = former_tables_list();
 	leave_to_rejoin();
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));
 	drop_tables(drops);
+	former_tables_remember(copies);
 	SPI_commit();
 
 	/* The join tries out the cluster's table definitions, whatever the session's default is. */
 	EnsurePortalSnapshotExists();
 	XactReadOnly = false;
 	join_keeping_rows(node_name, conninfo, via, PG_GETARG_BOOL(3));
+	lock_timer_stop();
 	former_member_forget_if_member();
 	SPI_finish();
 	PG_RETURN_VOID();

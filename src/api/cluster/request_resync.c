@@ -16,11 +16,13 @@
 
 #include "api/cluster/membership.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "ipc/apply/resync_state.h"
 #include "replica/resync/resync.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
+#include "transaction/sessions/refusal.h"
 
 PG_FUNCTION_INFO_V1(quorum_resync);
 
@@ -74,7 +76,11 @@ run_resync(const ResyncRequest *request, ResyncResult *result)
 					 errhint("See quorum.snapshot_progress.")));
 		shmem_wake_apply();
 		while (!resync_request_poll(result))
+		{
+			if (shmem_log_is_gone())
+				report_node_is_out();
 			wait_for_change(POLL_INTERVAL_MS, "the resync continues in the background");
+		}
 		if (result->sqlerrcode != ERRCODE_T_R_SERIALIZATION_FAILURE || instance_copy_is_unfinished() ||
 			deadline_has_passed(deadline))
 			return;

@@ -2,8 +2,8 @@
  * former_member.c
  *	  The file that records a departure from a cluster; see the header.
  *
- * It consists of 32-bit big-endian words: the version, the flags, the number of databases, their OIDs,
- * their tags, the OIDs of the tables, and a CRC32C of all that.
+ * It consists of 32-bit big-endian words: the version, the flags, the numbers of databases and of copies,
+ * four words for each copy, the OIDs of the databases, their tags, the OIDs of the tables, and a CRC32C of all that.
  */
 #include "postgres.h"
 
@@ -21,7 +21,8 @@
 #define DIRECTORY "pg_quorum"
 #define PATH DIRECTORY "/pgsql_tmp_former_member"	/* quorumctl/commands/leave.py has this name too */
 #define VERSION 1
-#define HEADER_WORDS 3
+#define HEADER_WORDS 4
+#define COPY_WORDS 4
 #define WORD_BYTES 4
 #define MAX_BYTES (64 * 1024 * 1024)
 
@@ -48,6 +49,7 @@ static void
 decode(const StringInfoData *bytes, FormerMember *record)
 {
 	int			crc_place = bytes->len / WORD_BYTES - 1;
+	int			start = HEADER_WORDS;
 	uint32		flags;
 
 	if (bytes->len % WORD_BYTES != 0 || crc_place < HEADER_WORDS || word_at(bytes, 0) != VERSION ||
@@ -60,9 +62,18 @@ decode(const StringInfoData *bytes, FormerMember *record)
 	record->must_report_standby = (flags & FLAG_REPORTS_STANDBY) != 0;
 	record->is_rejoining = (flags & FLAG_REJOINING) != 0;
 	record->has_whole_databases = (flags & FLAG_WHOLE_DATABASES) != 0;
-	for (int i = HEADER_WORDS; i < crc_place; i++)
+	for (uint32 left = word_at(bytes, 3); left > 0 && start + COPY_WORDS <= crc_place; left--, start += COPY_WORDS)
 	{
-		uint64		place = i - HEADER_WORDS;
+		FormerCopy *copy = palloc(sizeof(FormerCopy));
+
+		copy->table_id = (uint64) word_at(bytes, start) << 32 | word_at(bytes, start + 1);
+		copy->relid = word_at(bytes, start + 2);
+		copy->name_hash = word_at(bytes, start + 3);
+		record->copies = lappend(record->copies, copy);
+	}
+	for (int i = start; i < crc_place; i++)
+	{
+		uint64		place = i - start;
 		uint64		count = word_at(bytes, 2);
 		List	  **list = place < count ? &record->databases : place < 2 * count ? &record->tags : &record->tables;
 
@@ -84,6 +95,7 @@ former_member_get(void)
 	list_free(record.databases);
 	list_free(record.tags);
 	list_free(record.tables);
+	list_free_deep(record.copies);
 	memset(&record, 0, sizeof(record));
 	exists = file_read(PATH, MAX_BYTES, &bytes);
 	if (exists)
@@ -116,6 +128,15 @@ write_file(const FormerMember *record)
 				 (record->is_rejoining ? FLAG_REJOINING : 0) |
 				 (record->has_whole_databases ? FLAG_WHOLE_DATABASES : 0));
 	pq_sendint32(&bytes, list_length(record->databases));
+	pq_sendint32(&bytes, list_length(record->copies));
+	foreach(cell, record->copies)
+	{
+		const FormerCopy *copy = lfirst(cell);
+
+		pq_sendint64(&bytes, copy->table_id);
+		pq_sendint32(&bytes, copy->relid);
+		pq_sendint32(&bytes, copy->name_hash);
+	}
 	foreach(cell, record->databases)
 		pq_sendint32(&bytes, lfirst_oid(cell));
 	for (int i = 0; i < list_length(record->databases); i++)

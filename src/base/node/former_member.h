@@ -27,6 +27,14 @@
 	"CALL quorum.rejoin_cluster() makes this server a new member. That keeps the rows that match " \
 	"the cluster's, and DELETES all others."
 
+/* See replica/resync/former_tables.h. */
+typedef struct FormerCopy
+{
+	uint64		table_id;
+	Oid			relid;
+	uint32		name_hash;
+} FormerCopy;
+
 typedef struct FormerMember
 {
 	bool		must_report_standby;	/* the cluster was in single-primary mode */
@@ -35,6 +43,7 @@ typedef struct FormerMember
 	List	   *databases;		/* OIDs; NIL stands for all, if the file is damaged */
 	List	   *tags;			/* of those databases, as OIDs; 0 unless a join may take the database back */
 	List	   *tables;			/* OIDs in the home database */
+	List	   *copies;			/* FormerCopy *, of the marked tables among them */
 } FormerMember;
 
 /* Returns NULL if there is no record.  Cheap; the result is valid until the next call. */

@@ -275,6 +275,18 @@ shmem_forget_node(void)
 	pg_atomic_write_u32(&QuorumShmem->removed, 0);
 }
 
+bool
+shmem_log_is_gone(void)
+{
+	return pg_atomic_read_u32(&QuorumShmem->log_is_set_aside) != 0;
+}
+
+bool
+shmem_node_is_out(void)
+{
+	return pg_atomic_read_u32(&QuorumShmem->removed) != 0 || shmem_log_is_gone();
+}
+
 void
 shmem_member_name(uint32 node_id, char *name, Size size)
 {

@@ -194,7 +194,7 @@ typedef struct QuorumShared
 	pg_atomic_uint32 quarantined_tables;	/* how many of this node's replicated tables are known to differ; apply worker writes */
 	pg_atomic_uint32 watcher_only_looks;	/* WATCHER_*; 0: the lock watcher aborts who is in the way */
 	pg_atomic_uint32 index_is_missed;	/* the database in which somebody could not write for want of an index that is being built; the lock watcher clears it */
-	pg_atomic_uint32 impatient_pid; /* a session that locks tables for another node's statement (schema/locks/held_tables.c) has waited for the grace period; 0: none.  The lock watcher clears it */
+	pg_atomic_uint32 impatient_pid; /* a session that locks tables for another node's statement (schema/locks/held_tables.c) or for a rejoin has waited for the grace period; 0: none.  The lock watcher clears it */
 
 	pg_atomic_uint64 journal_sync_began;	/* monotonic_us(); 0: none is under way.  Consensus worker writes these three */
 	pg_atomic_uint64 journal_sync_ended;	/* the last one */
@@ -253,6 +253,12 @@ extern bool shmem_lags_visibly(uint64 applied_index);
  * news of the next one.  Workers that keep something of the log to themselves look at identity_generation.
  */
 extern void shmem_forget_node(void);
+
+/* Has the node left its cluster?  Then nothing more is applied. */
+extern bool shmem_log_is_gone(void);
+
+/* Has it left, or been removed?  Then it learns of no more entries, so every wait for the log must ask this. */
+extern bool shmem_node_is_out(void);
 
 /*
  * Somebody says that the cluster was continued without this node.  The consensus worker finds out whether that is so.  False: it was looked into before, and is

@@ -55,7 +55,7 @@ await_index(uint64 index, int max_wait_ms)
 		if (progress != seen_progress)
 			stalled_since = monotonic_us();
 		seen_progress = progress;
-		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
+		if (pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 || shmem_log_is_gone() ||
 			(max_wait_ms != 0 && ms_since(stalled_since) >= max_wait_ms))
 			return turn_applied_index() >= index;
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);

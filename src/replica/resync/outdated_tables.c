@@ -38,7 +38,8 @@ outdated_table_clear(Oid relid)
 void
 outdated_table_release(IncomingTable *table, Oid relid)
 {
-	table_apply_forget(table->table_id, false);
+	if (replicated_table_by_id(table->table_id) != NULL)
+		table_apply_forget(table->table_id, false);
 	outdated_table_clear(relid);
 
 	/* Another table may need its name first. */

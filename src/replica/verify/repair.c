@@ -28,6 +28,7 @@
 #include "utils/tuplestore.h"
 
 #include "base/node/check_job.h"
+#include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "log/entries/writeset.h"
@@ -36,6 +37,7 @@
 #include "replica/verify/table_compare.h"
 #include "replica/verify/verify.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/sessions/refusal.h"
 
 PG_FUNCTION_INFO_V1(quorum_repair);
 PG_FUNCTION_INFO_V1(quorum_diverging_keys);
@@ -133,6 +135,8 @@ await_repair(const char *table_name)
 	compare_session_set(COMPARE_REPAIR);
 	while ((state = compare_session_state()) == COMPARE_REPAIR)
 	{
+		if (shmem_log_is_gone())
+			report_node_is_out();
 		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	}
 	if (state == COMPARE_FAILED)

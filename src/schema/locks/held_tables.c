@@ -44,6 +44,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/lock_timer.h"
 #include "base/util/wait.h"
 #include "ipc/apply/pinned_table.h"
 #include "ipc/apply/rows_to_keep.h"
@@ -68,7 +69,6 @@ PG_FUNCTION_INFO_V1(quorum_hold_tables);
 
 static uint32 origin = 0;		/* the node that opened this session */
 static int	apply_pid = 0;		/* of the worker whose lock group it has joined */
-static TimeoutId lock_timer;	/* fires during a lock wait */
 static TimeoutId session_timer; /* fires for the rest of the session */
 static Deadline grace_deadline;	/* when blocking transactions are aborted */
 static bool yields_in_deadlock; /* is this session the one to give up its locks? */
@@ -195,7 +195,6 @@ watch_origin(uint32 node_id)
 	if (origin != 0)
 		return;
 	origin = node_id;
-	lock_timer = RegisterTimeout(USER_TIMEOUT, check_blockers);
 	session_timer = RegisterTimeout(USER_TIMEOUT, check_session_needed);
 	enable_timeout_every(session_timer,
 						 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WATCH_INTERVAL_MS),
@@ -212,11 +211,9 @@ lock_with_grace_period(Oid relid, LOCKMODE mode)
 	PG_ENSURE_ERROR_CLEANUP(unpin_on_error, (Datum) 0);
 	{
 		pinned_table_ask(relid);
-		enable_timeout_every(lock_timer,
-							 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), POLL_INTERVAL_MS),
-							 POLL_INTERVAL_MS);
+		lock_timer_start(check_blockers, POLL_INTERVAL_MS);
 		LockRelationOid(relid, mode);
-		disable_timeout(lock_timer, false);
+		lock_timer_stop();
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(unpin_on_error, (Datum) 0);
 	pinned_table_let_go();
@@ -262,7 +259,7 @@ lock_all_or_none(const HeldTable *tables, int count)
 	}
 	PG_CATCH();
 	{
-		disable_timeout(lock_timer, false);
+		lock_timer_stop();
 		if (geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED)
 			PG_RE_THROW();
 		FreeErrorData(attempt_failed(&attempt));

@@ -141,7 +141,7 @@ chosen_index_of(int slot, int64 took_us)
 	bool		is_lost;
 
 	proposal_poll(slot, &outcome);
-	is_refused = outcome.state == PROPOSAL_REFUSED ||
+	is_refused = outcome.state == PROPOSAL_REFUSED || (outcome.state != PROPOSAL_CHOSEN && shmem_node_is_out()) ||
 		(outcome.state != PROPOSAL_CHOSEN && quorum_commit_timeout_ms > 0 &&
 		 took_us > (int64) quorum_commit_timeout_ms * 1000);
 	is_lost = outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 &&

@@ -40,6 +40,7 @@
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/wal_flush.h"
 #include "ipc/flow/flow_control.h"
@@ -330,6 +331,24 @@ check_timeout(void)
 	report_unknown_outcome(ERROR, "quorum.commit_timeout has passed");
 }
 
+/* A removed node still applies what it knows to be chosen, and may hear a last verdict for a moment. */
+static void
+check_membership(const ProposalOutcome *outcome, Deadline *last_verdict)
+{
+	if (!shmem_node_is_out())
+		return;
+	if (*last_verdict == NO_DEADLINE)
+		*last_verdict = deadline_in_ms(VERDICT_GRACE_MS);
+	if (!shmem_log_is_gone() && (outcome->state == PROPOSAL_CHOSEN || !deadline_has_passed(*last_verdict)))
+		return;
+	if (proposal_withdraw(gate.slot))
+	{
+		forget_slot();
+		gate_report_no_writes();
+	}
+	report_unknown_outcome(ERROR, "this node is no longer a member of its cluster");
+}
+
 /* ---- waiting ---- */
 
 static long
@@ -366,6 +385,7 @@ static void
 wait_for_verdict(bool (*is_settled) (void))
 {
 	int64		last_client_check = gate.queued_at;
+	Deadline	last_verdict = NO_DEADLINE;
 
 	for (;;)
 	{
@@ -395,6 +415,7 @@ wait_for_verdict(bool (*is_settled) (void))
 		check_client(&last_client_check);
 		note_progress(&outcome);
 		check_timeout();
+		check_membership(&outcome, &last_verdict);
 		wait_event = quorum_wait(outcome.state == PROPOSAL_CHOSEN ? WAIT_TURN : WAIT_QUORUM);
 		polling_wait_for_latch(wait_event);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, wait_timeout_ms(), wait_event);

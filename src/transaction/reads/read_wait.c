@@ -52,7 +52,7 @@ is_hopeless(ReaderState state, uint64 index, uint64 waited_ms)
 	uint64		patience_ms = PATIENCE_ELECTIONS * (uint64) quorum_election_timeout_ms;
 	uint64		without_quorum_ms = read_round_ms_without_quorum();
 
-	if (apply_has_failed() || pg_atomic_read_u32(&QuorumShmem->removed) != 0)
+	if (apply_has_failed() || shmem_node_is_out())
 		return true;
 	if (state == READER_APPLYING && pg_atomic_read_u64(&QuorumShmem->chosen_index) >= index)
 		return false;
@@ -197,6 +197,8 @@ check_can_apply(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node is not a member of a cluster"),
 				 errhint("Call quorum.create_cluster() or quorum.join_cluster() first.")));
+	if (shmem_node_is_out())
+		report_node_is_out();
 }
 
 /* The leader may be holding that entry back, as long as it knows of nobody who waits for it here. */
@@ -218,7 +220,7 @@ read_wait_until_applied(uint64 index, int longest_ms)
 		return true;
 	await_index(index);
 	while (read_round_poll(&read_index) != READER_DONE)
-		if (apply_has_failed() || !wait_until(deadline, CHECK_INTERVAL_MS, WAIT_READ))
+		if (apply_has_failed() || shmem_node_is_out() || !wait_until(deadline, CHECK_INTERVAL_MS, WAIT_READ))
 			return false;
 	return true;
 }

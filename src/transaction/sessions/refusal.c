@@ -44,3 +44,12 @@ require_apply_running(void)
 				 errmsg("this node has stopped applying the log"),
 				 errhint("See last_error in quorum.status.")));
 }
+
+void
+report_node_is_out(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node is no longer a member of its cluster"),
+			 errhint("Connect to a member.")));
+}

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "base/node/shmem.h"
+#include "base/util/compat.h"
 
 /* If several reasons hold, the first one counts. */
 typedef enum Refusal
@@ -31,5 +32,8 @@ extern int	errdetail_minority(const NodeStatus *status, const NodeIdentity *iden
 
 /* For a wait for a log index: raises 55000 if apply has stopped. */
 extern void require_apply_running(void);
+
+/* Ends such a wait with 55000, after the node has left or was removed. */
+pg_noreturn extern void report_node_is_out(void);
 
 #endif							/* QUORUM_REFUSAL_H */

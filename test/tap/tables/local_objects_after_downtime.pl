@@ -9,6 +9,7 @@ use IPC::Run;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 # The test edits the history, to prune and to damage it.
 my $conf = "fsync = off\nallow_system_table_mods = on\nquorum.log_keep_size = 16MB\nquorum.log_retention_size = 32MB\n";
@@ -196,14 +197,31 @@ $first->sql('UPDATE quorum.table_ddl SET log_format = log_format - 100');
 # ---- by a rejoin
 migrate('CREATE TABLE item (id int PRIMARY KEY, v int, old int); INSERT INTO item VALUES (1, 1)',
 	'CREATE TABLE tag (id int PRIMARY KEY, v int DEFAULT 1); CREATE TABLE bin (id int PRIMARY KEY)',
-	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released));
-$first->replicate(qw(item tag bin obsolete viewed released));
+	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released red green draft));
+$first->replicate(qw(item tag bin obsolete viewed released red green draft));
 migrate('ALTER TABLE item ADD FOREIGN KEY (old) REFERENCES obsolete');
 $cluster->wait_applied;
 $away->sql('CREATE VIEW items AS SELECT v FROM item; CREATE INDEX by_v ON item (v); CREATE VIEW bins AS TABLE bin;
-	CREATE TABLE box (); CREATE VIEW viewer AS TABLE viewed');
-$away->stop;
+	CREATE TABLE box (); CREATE VIEW viewer AS TABLE viewed; CREATE VIEW reds AS TABLE red; CREATE VIEW drafts AS TABLE draft');
+
+# Both sessions wait for an entry that the node does not apply.
+my ($migrating, $reading) = map { WaitingSession->new($away) } 1, 2;
+$_->run(q{SET quorum.read_consistency = 'local'; SET statement_timeout = '20s'}) foreach $migrating, $reading;
+my $apply = $away->worker_pid('apply');
+kill 'STOP', $apply;
+migrate('INSERT INTO red VALUES (1); INSERT INTO green VALUES (2); INSERT INTO draft VALUES (3)');
+$migrating->send('ALTER TABLE draft ADD never int');
+$reading->send('SELECT quorum.wait_for(' . $first->status('chosen_index') . ')');
+QuorumCluster::wait_until('the migration to have its locks on the other nodes', sub {
+	return !grep { !$_->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'draft'::regclass AND mode = 'AccessExclusiveLock'}) }
+	  $first, $second;
+});
 $first->sql("SELECT quorum.remove_node('" . $away->name . "')", timeout => 60);
+is($migrating->outcome, '25006', 'a migration stops waiting for the log when its node is removed');
+is($reading->outcome, '55000', 'and so does wait_for()');
+kill 'CONT', $apply;
+$_->finish foreach $migrating, $reading;
+$away->stop;
 migrate('ALTER TABLE item DROP old, ADD code int UNIQUE', 'UPDATE item SET v = 2', 'ALTER TABLE tag ALTER v SET DEFAULT 2',
 	'CREATE TABLE part (id int PRIMARY KEY, code int REFERENCES item (code))', q{SELECT quorum.replicate('part')},
 	'ALTER TABLE bin ADD FOREIGN KEY (id) REFERENCES part', 'INSERT INTO part VALUES (3); INSERT INTO bin VALUES (3)',
@@ -216,21 +234,39 @@ $away->refuses('a rejoin is refused if a new name is taken', $rejoin, '55000', q
 unblock('ALTER TABLE box RENAME TO my_box');
 $away->sql(q{CREATE INDEX item_pkey_ccnew ON item (id);
 	UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'item_pkey_ccnew'::regclass});
-my $rejoined = $away->query($rejoin, timeout => 60);
-ok($rejoined->{ok}, 'the node rejoins') or diag($rejoined->{stderr});
-is_deeply([ sort $rejoined->{stderr} =~ /table public\.(\w+) is no longer replicated/g ], [qw(released viewed)],
+my ($idle, $rejoining, $renaming) = map { WaitingSession->new($_) } $away, $away, $first;
+$idle->run(q{SET quorum.read_consistency = 'local'; BEGIN; TABLE item});
+$renaming->run('BEGIN; ALTER TABLE red RENAME TO swap; ALTER TABLE green RENAME TO red; ALTER TABLE swap RENAME TO green;
+	ALTER TABLE draft RENAME TO final; ALTER INDEX red_pkey RENAME TO swap; ALTER INDEX green_pkey RENAME TO red_pkey;
+	ALTER INDEX swap RENAME TO green_pkey');
+my $log_start = -s $away->logfile;
+$rejoining->send($rejoin);
+QuorumCluster::wait_until('the rejoin to get past an idle transaction, and to wait for the renames', sub {
+	return $first->sql(q{SELECT count(*) FROM pg_locks WHERE relation IN ('red'::regclass, 'green'::regclass, 'draft'::regclass)
+		AND NOT granted});
+}, 30);
+$renaming->run('COMMIT');
+is($rejoining->outcome, '00000', 'the node rejoins') or diag($rejoining->error);
+$idle->send('TABLE item');
+is($idle->outcome, '40001', 'a transaction that was in its way is aborted');
+is($away->sql('SELECT (TABLE reds), (TABLE green), (TABLE drafts), to_regclass($$draft$$)'), '1|1|3|',
+	'local views follow tables that are renamed during the rejoin');
+unlike(slurp_file($away->logfile, $log_start), qr/was renamed to set_aside/, 'whose indexes are not taken for local ones');
+is_deeply([ sort $rejoining->error =~ /table public\.(\w+) is no longer replicated/g ], [qw(released viewed)],
 	'with a warning for each table that stays local');
 is($away->sql(q{SELECT to_regclass('obsolete'), to_regclass('viewer'), to_regclass('released')}), '|viewer|released',
 	'a dropped table goes, unless a local view needs it');
+$_->finish foreach $idle, $rejoining, $renaming;
 migrate('ALTER TABLE item ADD later int');
 $cluster->wait_applied;
-same_table($_, "a rejoin gives $_ the migrations that it has missed") foreach qw(item tag part box);
+same_table($_, "a rejoin gives $_ the migrations that it has missed") foreach qw(item tag part box red green final);
 is($away->sql(q{SELECT (TABLE items), to_regclass('by_v'), (TABLE bins)}), '2|by_v|3', 'and keeps the local objects');
 is($away->sql(q{SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('item_pkey_ccnew') AND indisvalid}), 0,
 	'the copy does not make the leftover of a canceled REINDEX CONCURRENTLY valid');
 
 # ---- a join beside a migration
 my $new = $cluster->add_instance('n4', conf => $conf);
+$new->sql(q{CREATE TYPE mood AS ENUM ('glad', 'sad')});
 $new->sql('CREATE TABLE bridge (id int PRIMARY KEY, v int CHECK (v > 0)); CREATE VIEW gaps AS SELECT v FROM bridge;
 	CREATE TABLE gone (id int PRIMARY KEY); CREATE TABLE account AS SELECT 42');
 my $migration = IPC::Run::start([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-d', $first->connstr($first->sql('SELECT current_database()')),
@@ -257,7 +293,7 @@ $new->sql(q{UPDATE quorum.table_ddl SET place = place + 10000 WHERE statement ~ 
 migrate('ALTER TABLE bridge DROP w');
 $cluster->wait_applied;
 is($new->sql(q{SELECT string_agg(substring(statement FROM '\w+ \w+$'), ', ' ORDER BY place) FROM quorum.table_ddl}),
-	'REFERENCES region, TO tariff, TO customer, TO box, TO tag, code CASCADE, w int, DROP w', 'of old changes only the last one of each table is kept');
+	'REFERENCES region, TO tariff, TO customer, TO box, TO tag, TO final, TO red_pkey, TO green_pkey, code CASCADE, w int, DROP w', 'of old changes only the last one of each table is kept');
 $new->sql('SELECT quorum.leave_cluster()', timeout => 60);
 $new->{outside} = 1;
 is($new->sql('SELECT count(*) FROM quorum.table_ddl'), '0', 'a node that leaves forgets the history');

@@ -1,0 +1,24 @@
+/*
+ * former_tables.h
+ *	  A server that rejoins remembers the IDs of its marked tables (base/node/former_member.h).
+ *
+ * The cluster can rename a table at any time up to the initial sync.  By its name alone, the old copy would
+ * then stay behind with its local objects, or become another table.
+ *
+ * Process: the backend that rejoins, and the apply worker in the initial sync.
+ */
+#ifndef QUORUM_FORMER_TABLES_H
+#define QUORUM_FORMER_TABLES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* Call the first before leaving, and the second with its result once the tables have the cluster's names. */
+extern List *former_tables_list(void);
+extern void former_tables_remember(const List *tables);
+
+/* InvalidOid if there is no such copy, or if a user has renamed it since, perhaps to save its rows. */
+extern Oid	former_table_by_id(uint64 table_id);
+
+#endif							/* QUORUM_FORMER_TABLES_H */
