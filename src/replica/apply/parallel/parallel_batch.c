@@ -103,11 +103,9 @@ parallel_batch_begin(int workers)
 
 	/*
 	 * Logical decoding expects a row right after its TOAST chunks, and its consumers expect the
-	 * order of the origin.  Looking for slots would not do, since one may be on a standby.  From
-	 * PostgreSQL 19 on, decoding can be turned on at any time, but a new slot skips the transactions
-	 * that have an ID by then.
+	 * order of the origin.  Looking for slots would not do, since one may be on a standby.  PostgreSQL
+	 * 19 can turn decoding on at any time, so there the round would need its transaction ID by now.
 	 */
-	(void) GetTopTransactionId();
 	current->only_prefetch = XLogLogicalInfoActive();
 
 	/* Each worker may lock every table of the round.  Leave half of the lock table to clients. */
