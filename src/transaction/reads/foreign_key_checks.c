@@ -22,6 +22,7 @@
 #include "base/util/relcache_callbacks.h"
 #include "transaction/capture/keys/certified_keys.h"
 #include "transaction/capture/keys/row_keys.h"
+#include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/foreign_key_checks.h"
 #include "transaction/reads/read_barrier.h"
 
@@ -120,6 +121,7 @@ foreign_key_check_begin(RangeTblEntry *referenced)
 	check.nest_level = GetCurrentTransactionNestLevel();
 	check.before_barrier = before_barrier;
 	check.snapshot = GetActiveSnapshot();
+	snapshot_mark_used(check.snapshot); /* or a query in a user's cast or operator could replace it */
 	check.original = check.table->rd_tableam;
 	check.wrapped = *check.original;
 	check.wrapped.index_fetch_tuple = fetch_row;
