@@ -237,6 +237,28 @@ check('COPY of what is written elsewhere, serializable', 'UPDATE t SET v = 1 WHE
 	q{COPY t TO '/dev/null'; INSERT INTO words VALUES (2, 'two', 2, 2)}, 'Table "t" was changed after it was read',
 	begin => $serializable, tables => [ 't', 'words' ]);
 
+# ---- partitions, which the plan of an INSERT does not name
+$first->sql('CREATE SCHEMA app');
+$first->sql(q{SELECT quorum.replicate_schema('app')}, timeout => 120) unless $cluster->replicates_database;
+$first->sql(q{
+	CREATE TABLE app.whole (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+	CREATE TABLE app.alike PARTITION OF app.whole FOR VALUES FROM (0) TO (10);
+	CREATE TABLE app.swapped (v int, id int PRIMARY KEY);
+	ALTER TABLE app.whole ATTACH PARTITION app.swapped DEFAULT;
+	INSERT INTO app.whole VALUES (1, 0), (11, 0), (12, 0)}, timeout => 120);
+$cluster->wait_applied;
+my $upsert = q{UPDATE t SET v = 2 WHERE id = 4; INSERT INTO app.whole VALUES (1, 0), (11, 0) ON CONFLICT (id) DO};
+my $partitions = [ 't', 'app.alike', 'app.swapped' ];
+foreach my $case ([ 1, '\(id\)=\(1\)' ], [ 11, '\(id\)=\(11\)' ], [ 12, 'both' ])
+{
+	check("rows of partitions locked by ON CONFLICT, and an update of row $case->[0]", "UPDATE app.whole SET v = v + 1 WHERE id = $case->[0]",
+		"$upsert UPDATE SET v = 7 WHERE whole.v < 0", $case->[1], tables => $partitions);
+}
+check('ON CONFLICT reads partitions, serializable', 'UPDATE app.whole SET v = v + 1 WHERE id = 11', "$upsert NOTHING",
+	'swapped" was changed after it was read', begin => $serializable, tables => $partitions);
+is($second->sql(q{INSERT INTO app.whole VALUES (2, 5), (12, -1), (11, 999), (13, 6) ON CONFLICT (id)
+	DO UPDATE SET v = excluded.v WHERE whole.v < excluded.v RETURNING id, v}), "2|5\n11|999\n13|6", 'the condition holds for each partition');
+
 # ---- what is kept of it
 cmp_ok($second->sql('SELECT count(*) FROM quorum.conflicts WHERE winner_node = ' . "'" . $first->name . "'"), '>', 20, 'the last conflicts can be looked at')
   unless $chosen_cases;

@@ -41,7 +41,7 @@ sub race
 		QuorumCluster::wait_until('the verdict', sub { $loser->is_done || $second->status('chosen_index') > $won_at });
 	});
 	is($loser->outcome, $expected, $name) or diag($loser->error);
-	like($loser->error, qr/\bparent"/, "$name: the error names the table") if $expected ne '00000';
+	like($loser->error, qr/\b(?:parent|part)"/, "$name: the error names the table") if $expected ne '00000';
 	$loser->finish;
 	return;
 }
@@ -145,6 +145,6 @@ $first->sql(q{
 	INSERT INTO app.whole VALUES (1)});
 $select = 'INSERT INTO app.whole VALUES (1) ON CONFLICT (id) DO SELECT';
 is($second->sql("$select RETURNING id"), 1, 'DO SELECT reads a partitioned table');
-$second->refuses('but cannot lock its rows in multi-primary mode', "$select FOR UPDATE RETURNING id", '0A000', qr/partitioned table/);
+race('and its lock on a partition is certified', 'DELETE FROM app.whole', "$select FOR UPDATE RETURNING id", '40001');
 
 done_testing();

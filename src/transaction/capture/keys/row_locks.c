@@ -193,6 +193,20 @@ note_table_read(Relation relation)
 		certified_keys_add_table_read(table->table_id, RelationGetRelid(relation));
 }
 
+static void
+note_read_with_partitions(Oid relid)
+{
+	ListCell   *cell;
+
+	foreach(cell, relation_with_partitions(relid))
+	{
+		const ReplicatedTable *table = active_table(lfirst_oid(cell));
+
+		if (table != NULL)
+			certified_keys_add_table_read(table->table_id, lfirst_oid(cell));
+	}
+}
+
 /* What ON CONFLICT and MERGE find decides what they do. */
 static void
 note_modify_table(ModifyTableState *node)
@@ -201,7 +215,7 @@ note_modify_table(ModifyTableState *node)
 
 	for (int i = 0; i < node->mt_nrels; i++)
 		if (plan->onConflictAction != ONCONFLICT_NONE || plan->operation == CMD_MERGE)
-			note_table_read(node->resultRelInfo[i].ri_RelationDesc);
+			note_read_with_partitions(RelationGetRelid(node->resultRelInfo[i].ri_RelationDesc));
 }
 
 /* A row that is read by its place was found by another way first, but not necessarily in this transaction. */
@@ -305,7 +319,7 @@ note_query(QueryDesc *query)
 
 	/* The plan of an INSERT into a partitioned table names none of the partitions. */
 	if (!note_tables(plan) && !((plan->commandType == CMD_INSERT || plan->hasModifyingCTE) &&
-								writer_is_multi_primary() && replicated_schemas_exist()))
+								(writer_is_multi_primary() || plan_walk.is_serializable) && replicated_schemas_exist()))
 		return;
 	if (plan_walk.is_serializable && plan->parallelModeNeeded)
 		note_all_as_read(plan);
@@ -355,17 +369,8 @@ locks_note_parsed(Query *query)
 static void
 note_copied_table(const CopyStmt *copy)
 {
-	ListCell   *cell;
-
-	if (copy->relation == NULL || copy->is_from || !IsolationIsSerializable())
-		return;
-	foreach(cell, relation_with_partitions(RangeVarGetRelid(copy->relation, NoLock, true)))
-	{
-		const ReplicatedTable *table = active_table(lfirst_oid(cell));
-
-		if (table != NULL)
-			certified_keys_add_table_read(table->table_id, lfirst_oid(cell));
-	}
+	if (copy->relation != NULL && !copy->is_from && IsolationIsSerializable())
+		note_read_with_partitions(RangeVarGetRelid(copy->relation, NoLock, true));
 }
 
 /* The frequent ones that take no lock of a table but through a plan. */

@@ -20,6 +20,7 @@
 #include "access/relation.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "executor/execPartition.h"
 #include "executor/executor.h"
 #include "lib/ilist.h"
 #include "nodes/execnodes.h"
@@ -33,7 +34,6 @@
 #include "base/util/compat_query.h"
 #include "transaction/capture/keys/row_keys.h"
 #include "transaction/capture/keys/unwritten_rows.h"
-#include "transaction/sessions/writer.h"
 
 static const ReplicatedTable *
 active_table(Relation relation)
@@ -116,36 +116,15 @@ typedef struct WatchedCondition
 {
 	ExprState	state;			/* stands in for the original */
 	ExprState  *original;		/* NULL: there is no WHERE clause */
-	bool		never_writes;
-	CertifierMode mode;
+	LockClauseStrength strength;	/* of DO SELECT; LCS_NONE for DO UPDATE */
+	EState	   *query;
+	ResultRelInfo *target;
 } WatchedCondition;
 
-static Datum
-evaluate_condition(ExprState *state, ExprContext *context, bool *is_null)
-{
-	WatchedCondition *condition = (WatchedCondition *) state;
-	bool		holds = ExecQual(condition->original, context);
-	TupleTableSlot *existing = context->ecxt_scantuple;
-
-	if ((!holds || condition->never_writes) && existing != NULL && OidIsValid(existing->tts_tableOid))
-	{
-		Relation	relation = relation_open(existing->tts_tableOid, NoLock);
-		const ReplicatedTable *table = active_table(relation);
-		MemoryContext old_context = MemoryContextSwitchTo(context->ecxt_per_query_memory);
-
-		if (table != NULL && ItemPointerIsValid(&existing->tts_tid))
-			row_keys_add_row_lock(relation, table->table_id, &existing->tts_tid, condition->mode);
-		MemoryContextSwitchTo(old_context);
-		relation_close(relation, NoLock);
-	}
-	*is_null = false;
-	return BoolGetDatum(holds);
-}
-
 static CertifierMode
-mode_of_conflict(ModifyTableState *node, ResultRelInfo *target, LockClauseStrength strength)
+mode_of_conflict(const WatchedCondition *condition)
 {
-	switch (strength)
+	switch (condition->strength)
 	{
 		case LCS_FORKEYSHARE:
 			return CERTIFIER_KEY_SHARE;
@@ -156,56 +135,83 @@ mode_of_conflict(ModifyTableState *node, ResultRelInfo *target, LockClauseStreng
 		case LCS_FORUPDATE:
 			return CERTIFIER_UPDATE;
 		default:
-			return ExecUpdateLockMode(node->ps.state, target) == LockTupleExclusive ?
+			return ExecUpdateLockMode(condition->query, condition->target) == LockTupleExclusive ?
 				CERTIFIER_UPDATE : CERTIFIER_NO_KEY_UPDATE;
 	}
 }
 
-/* A partition can get a condition of its own while the statement runs, and that one is not watched. */
-static void
-refuse_partitioned_target(Relation relation)
+static Datum
+evaluate_condition(ExprState *state, ExprContext *context, bool *is_null)
 {
-	if (relation->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && writer_is_multi_primary() &&
-		relation_has_replicated_schema(RelationGetRelid(relation)))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("ON CONFLICT DO SELECT cannot lock rows of partitioned table \"%s\" in multi-primary mode",
-						RelationGetRelationName(relation)),
-				 errdetail("The other nodes would not respect the row lock."),
-				 errhint("Use ON CONFLICT DO NOTHING, and lock the row with SELECT.")));
+	WatchedCondition *condition = (WatchedCondition *) state;
+	bool		holds = ExecQual(condition->original, context);
+	TupleTableSlot *existing = context->ecxt_scantuple;
+
+	if ((!holds || condition->strength != LCS_NONE) && existing != NULL && OidIsValid(existing->tts_tableOid))
+	{
+		Relation	relation = relation_open(existing->tts_tableOid, NoLock);
+		const ReplicatedTable *table = active_table(relation);
+		MemoryContext old_context = MemoryContextSwitchTo(context->ecxt_per_query_memory);
+
+		if (table != NULL && ItemPointerIsValid(&existing->tts_tid))
+			row_keys_add_row_lock(relation, table->table_id, &existing->tts_tid, mode_of_conflict(condition));
+		MemoryContextSwitchTo(old_context);
+		relation_close(relation, NoLock);
+	}
+	*is_null = false;
+	return BoolGetDatum(holds);
+}
+
+static bool
+may_lock_on_conflict(const ModifyTableState *node)
+{
+	const ModifyTable *plan = (ModifyTable *) node->ps.plan;
+
+	return CONFLICT_LOCK_STRENGTH(plan) != LCS_NONE ||
+		(plan->onConflictAction == ONCONFLICT_UPDATE && plan->onConflictWhere != NULL);
 }
 
 static void
 watch_condition(ModifyTableState *node, ResultRelInfo *target)
 {
 	OnConflictActionState *conflict = target->ri_onConflict;
-	const ModifyTable *plan = (ModifyTable *) node->ps.plan;
-	LockClauseStrength strength = CONFLICT_LOCK_STRENGTH(plan);
 	WatchedCondition *condition;
 
-	if (strength != LCS_NONE)
-		refuse_partitioned_target(target->ri_RelationDesc);
-	else if (plan->onConflictAction != ONCONFLICT_UPDATE || conflict == NULL || conflict->oc_WhereClause == NULL)
+	if (conflict == NULL || (conflict->oc_WhereClause != NULL && conflict->oc_WhereClause->evalfunc == evaluate_condition))
 		return;
 	condition = MemoryContextAllocZero(node->ps.state->es_query_cxt, sizeof(WatchedCondition));
 	condition->state.type = T_ExprState;
 	condition->state.flags = EEO_FLAG_IS_QUAL;
 	condition->state.evalfunc = evaluate_condition;
 	condition->original = conflict->oc_WhereClause;
-	condition->never_writes = strength != LCS_NONE;
-	condition->mode = mode_of_conflict(node, target, strength);
+	condition->strength = CONFLICT_LOCK_STRENGTH((ModifyTable *) node->ps.plan);
+	condition->query = node->ps.state;
+	condition->target = target;
 	conflict->oc_WhereClause = &condition->state;
+}
+
+/*
+ * The server sets up a partition, and its condition, when the first row goes there, and calls no hook.
+ * So the row is routed here first.  The server then finds the same partition.
+ */
+static void
+watch_partition(ModifyTableState *node, TupleTableSlot *row)
+{
+	if (!TupIsNull(row))
+		watch_condition(node, ExecFindPartition(node, node->rootResultRelInfo, node->mt_partition_tuple_routing,
+												row, node->ps.state));
 }
 
 /* ---- what nodes that lock rows are fed with ---- */
 
-/* Beneath each LockRows, and each ModifyTable that updates or deletes; found by the node that feeds it. */
+/* Beneath each LockRows, and each ModifyTable that updates, deletes or routes upserts; found by the node that feeds it. */
 typedef struct Feed
 {
 	dlist_node	link;
 	PlanState  *source;
 	ExecProcNodeMtd original;
-	ModifyTableState *writer;	/* or NULL, and … */
+	ModifyTableState *writer;	/* exactly one of these three is set */
+	ModifyTableState *router;
 	LockRowsState *locker;
 	NoteLockedRows note_locked_rows;
 	bool		is_noted;		/* locker: what it was fed with last, or nothing */
@@ -280,12 +286,14 @@ feed_next(PlanState *source)
 
 	if (feed->writer != NULL)
 		note_last_candidate(feed);
-	else if (!feed->is_noted)
+	else if (feed->locker != NULL && !feed->is_noted)
 		feed->note_locked_rows(feed->locker);
 	feed->is_noted = false;
 	slot = feed->original(source);
 	if (feed->writer != NULL)
 		take_candidate(feed, slot);
+	else if (feed->router != NULL)
+		watch_partition(feed->router, slot);
 	return slot;
 }
 
@@ -317,8 +325,13 @@ unwritten_rows_watch_writer(ModifyTableState *node)
 {
 	bool		may_fail = node->operation == CMD_UPDATE || node->operation == CMD_DELETE || node->operation == CMD_MERGE;
 
-	for (int i = 0; i < node->mt_nrels; i++)
-		watch_condition(node, &node->resultRelInfo[i]);
+	if (may_lock_on_conflict(node))
+	{
+		if (node->mt_partition_tuple_routing == NULL)
+			watch_condition(node, node->resultRelInfo);
+		else if (relation_has_replicated_schema(RelationGetRelid(node->rootResultRelInfo->ri_RelationDesc)))
+			watch_feed(outerPlanState(node))->router = node;
+	}
 	if (may_fail && node->mt_nrels == 1 && AttributeNumberIsValid(node->resultRelInfo->ri_RowIdAttNo))
 		watch_feed(outerPlanState(node))->writer = node;
 }
