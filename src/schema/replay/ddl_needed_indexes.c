@@ -165,7 +165,6 @@ needed_by(Node *statement)
 /*
  * An index that has failed on this node alone cannot be marked, which is not worth stopping apply
  * for.  The table is left without a mark, as if the index had failed after the statement.
- * During confirmation the error stands, because the transaction can still be refused.
  */
 static void
 skip_marks_of_invalid(AlterTableStmt *statement, List *invalid)
@@ -212,6 +211,6 @@ ddl_finish_needed_indexes(const DdlRecord *record, Node *statement)
 		if (state != INDEX_VALID && state != INDEX_MISSING)
 			invalid = lappend_oid(invalid, lfirst_oid(cell));
 	}
-	if (IsA(statement, AlterTableStmt) && !apply_is_tentative)
+	if (IsA(statement, AlterTableStmt))
 		skip_marks_of_invalid((AlterTableStmt *) statement, invalid);
 }

@@ -15,7 +15,7 @@
 
 /*
  * Call this before the statement, so that the indexes which it names, references or attaches are
- * valid, as on the origin.  A committed CLUSTER ON an invalid index becomes SET WITHOUT CLUSTER.
+ * valid, as on the origin.  CLUSTER ON an index that stays invalid becomes SET WITHOUT CLUSTER.
  * Also drops those that it must not find (schema/indexes/obsolete_indexes.h).
  */
 extern void ddl_finish_needed_indexes(const DdlRecord *record, Node *statement);

@@ -78,11 +78,7 @@ $leader->sql(sprintf(q{DROP TABLE q; CREATE TABLE u (id int PRIMARY KEY);
 $cluster->wait_applied;
 is($follower->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'u_fragile'::regclass}), 'f',
 	'an index is invalid on the follower alone');
-$leader->refuses('the follower refuses a mark that it cannot set', $_, '0A000',
-	qr/cannot apply this transaction: cannot cluster on invalid index "u_fragile"/)
-  foreach 'CLUSTER u USING u_fragile', 'ALTER TABLE u CLUSTER ON u_fragile';
-is($leader->query('SET quorum.confirm_ddl = off; CLUSTER u USING u_fragile')->{stderr}, '',
-	'the leader can cluster on it without confirmation');
+is($leader->query('CLUSTER u USING u_fragile')->{stderr}, '', 'the leader can cluster on it');
 $cluster->wait_applied;
 is_deeply([ map { $_->sql($marked) } $leader, $follower ], [ 't_w p2_pkey u_fragile', 't_w p2_pkey' ],
 	'the follower goes on, with no mark on that table');
