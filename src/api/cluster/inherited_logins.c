@@ -15,7 +15,6 @@
 
 #include "api/cluster/inherited_logins.h"
 #include "api/cluster/membership.h"
-#include "api/cluster/restored_server.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/local_objects.h"
 #include "base/node/identity.h"
@@ -29,8 +28,8 @@
 #define SLOT_TIMEOUT_MS 10000
 
 /*
- * A disk snapshot of another node looks like a node that has lost its journal.  Only in the first case is
- * the node that wrote the data still a member, under another name.
+ * A copy of another node looks like a node that was restored from its own backup, or has lost its journal.
+ * Only in the first case is the node that wrote the data still a member, under another name.
  */
 static bool
 is_copy_of_other_node(PeerConnection *leader, const char *node_name)
@@ -39,7 +38,7 @@ is_copy_of_other_node(PeerConnection *leader, const char *node_name)
 
 	if (identity_exists() || !database_has_remains())
 		return false;
-	if (restored_server_was_recovered() || !lineage_of_database(&source))
+	if (!lineage_of_database(&source))
 		return true;
 	return peer_query(leader, "SELECT FROM quorum.node_members() WHERE node_id = $1 AND node_name <> $2",
 					  2, (const char *[]) {psprintf("%u", source.node_id), node_name})->row_count > 0;

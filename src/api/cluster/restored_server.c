@@ -83,12 +83,6 @@ restored_server_start(void)
 }
 
 bool
-restored_server_was_recovered(void)
-{
-	return exists(GUARDED_PATH);
-}
-
-bool
 restored_server_was_guarded(void)
 {
 	char		database[MAXPGPATH] = {0};

@@ -12,9 +12,6 @@
 /* Postmaster, before recovery and before anything reads the node's identity. */
 extern void restored_server_start(void);
 
-/* Has this server started as a backup or a standby, with the library?  Ask before the next function. */
-extern bool restored_server_was_recovered(void);
-
 /*
  * Client backend, during a join: was the library loaded for this database before recovery
  * ended?  Answers true only once.

@@ -83,6 +83,16 @@ is(logins($n3), $own, 'a node that has lost its journal keeps its logins');
 enter($n3, 'CALL quorum.rejoin_cluster', 'r_link');
 is(logins($n3), $own, 'and so does a member that rejoins');
 
+PhysicalCopies::wait_for_position($n3);
+$n3->backup('own');
+$n3->stop;
+$n1->sql(q{SELECT quorum.remove_node('n3')});
+rmtree($n3->data_dir);
+rename($n3->backup_dir . '/own', $n3->data_dir) or die "could not restore the backup: $!\n";
+$n3->start;
+enter($n3, 'SELECT quorum.join_cluster', 'r_link');
+is(logins($n3), $own, 'and a node that is restored from its own backup');
+
 is(logins($n1), 'dba+ guest+ late+ link+ reader+ shared+ twin+', 'the donor is unchanged');
 $cluster->wait_applied;
 is($n1->sql('SELECT DISTINCT outcome FROM quorum.verify_schema()'), 'equal', 'the logins count as no difference');
