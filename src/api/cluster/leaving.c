@@ -163,7 +163,7 @@ describe_departure(bool is_rejoining)
 		for (int i = 0; i < list_length(earlier->tags); i++)
 			note_database(record, list_nth_oid(earlier->databases, i), list_nth_oid(earlier->tags, i));
 		record->tables = list_concat_unique_oid(record->tables, earlier->tables);
-		foreach(cell, earlier->copies)
+		foreach(cell, is_rejoining ? earlier->copies : NIL)
 			record->copies = lappend(record->copies, memcpy(palloc(sizeof(FormerCopy)), lfirst(cell), sizeof(FormerCopy)));
 
 		/* A table may have been created again since, under an OID that the record lacks. */

@@ -24,6 +24,7 @@
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
@@ -41,9 +42,7 @@
 #include "base/util/lock_timer.h"
 #include "base/util/relation_name.h"
 #include "replica/resync/former_tables.h"
-#include "replica/resync/missed_ddl.h"
 #include "tables/name_conflicts.h"
-#include "tables/table_dependents.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -185,108 +184,24 @@ missed_renames(PeerConnection *leader)
 	return renames;
 }
 
-/* A marked table that the cluster no longer has. */
-typedef struct MissedDrop
-{
-	Oid			relid;
-	bool		was_dropped;	/* otherwise it was unreplicated, or the history is too short to tell */
-	List	   *foreign_keys;	/* OIDs of those that marked tables have on it */
-} MissedDrop;
-
-/* If another table has the name of a dropped one, the initial sync makes it that table, with its local objects. */
-static List *
-obsolete_tables(PeerConnection *leader)
-{
-	List	   *tables = internal_query_texts("SELECT relation::oid, table_id, schema_name, table_name"
-											  " FROM quorum.replicated_table WHERE schema_name <> 'quorum'",
-											  0, NULL, NULL);
-	List	   *relids = NIL;
-
-	for (int i = 0; i < list_length(tables); i += 4)
-	{
-		Oid			relid = atooid(list_nth(tables, i));
-		const char *keys[] = {list_nth(tables, i + 1), list_nth(tables, i + 2), list_nth(tables, i + 3)};
-
-		if (get_rel_name(relid) != NULL && relation_is_single_table(relid) &&
-			peer_query(leader, "SELECT FROM quorum.replicated_table WHERE table_id = $1"
-					   " OR (schema_name = $2 AND table_name = $3)", 3, keys)->row_count == 0)
-			relids = lappend_oid(relids, relid);
-	}
-	return relids;
-}
-
-static List *
-missed_drops(PeerConnection *leader)
-{
-	List	   *relids = obsolete_tables(leader);
-	List	   *dropped = NIL;
-	List	   *drops = NIL;
-	PeerResult *address;
-	ListCell   *cell;
-
-	if (relids == NIL)
-		return NIL;
-
-	/* The role of "via" may not read the history, but that of the links may. */
-	address = peer_query(leader, "SELECT conninfo FROM quorum.nodes WHERE is_leader", 0, NULL);
-	if (address->row_count == 1 && address->rows[0][0] != NULL)
-	{
-		PeerConnection *peer = peer_connect(address->rows[0][0], NULL, "the leader", NULL);
-
-		dropped = missed_ddl_dropped_tables(peer);
-		peer_close(peer);
-	}
-	foreach(cell, relids)
-	{
-		MissedDrop *drop = palloc(sizeof(MissedDrop));
-
-		drop->relid = lfirst_oid(cell);
-		drop->was_dropped = list_member_oid(dropped, drop->relid);
-		drop->foreign_keys = internal_query_oids(
-			psprintf("SELECT oid FROM pg_constraint WHERE confrelid = %u"
-					 " AND conrelid IN (SELECT relation FROM quorum.replicated_table)", drop->relid));
-		drops = lappend(drops, drop);
-	}
-	return drops;
-}
-
+/* What the initial sync has done with the copies of tables that the cluster no longer has. */
 static void
-drop_table(void *argument)
+report_obsolete_copies(const List *copies, const List *names)
 {
-	const MissedDrop *drop = argument;
-	ListCell   *cell;
+	List	   *replicated = internal_query_oids("SELECT relation::oid FROM quorum.replicated_table");
 
-	foreach(cell, drop->foreign_keys)
+	AcceptInvalidationMessages();
+	for (int i = 0; i < list_length(copies); i++)
 	{
-		const char *statement = internal_query_value(
-			"SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname)"
-			" FROM pg_constraint WHERE oid = $1", OID_PARAMETER(lfirst_oid(cell)));
+		Oid			relid = ((const FormerCopy *) list_nth(copies, i))->relid;
 
-		if (statement != NULL)	/* it may have gone with another table */
-			internal_query_run(statement);
-	}
-	internal_query_run(psprintf("DROP TABLE %s", qualified_name_of(drop->relid)));
-}
-
-/* Without CASCADE, so that a table stays if a local view or foreign key needs it. */
-static void
-drop_tables(const List *drops)
-{
-	ListCell   *cell;
-
-	foreach(cell, drops)
-	{
-		MissedDrop *drop = lfirst(cell);
-		const char *name = qualified_name_of(drop->relid);
-		const ErrorData *error = drop->was_dropped ? table_try(drop_table, drop, true) : NULL;
-
-		if (drop->was_dropped && error == NULL)
-			ereport(NOTICE, (errmsg("dropped table %s, which the cluster has dropped", name)));
-		else
+		if (get_rel_name(relid) == NULL)
+			ereport(NOTICE,
+					(errmsg("dropped table %s, which the cluster has dropped", (const char *) list_nth(names, i))));
+		else if (!list_member_oid(replicated, relid))
 			ereport(WARNING,
-					(errmsg("table %s is no longer replicated, and stays as a local table", name),
-					 error != NULL ? errdetail("The cluster has dropped the table, but here that fails: %s.",
-											   error->message) : 0,
+					(errmsg("table %s is no longer replicated, and stays as a local table", qualified_name_of(relid)),
+					 errdetail("If the cluster has dropped the table, the server log says what needs it here."),
 					 errhint("Drop the table when this server no longer needs it.")));
 	}
 }
@@ -337,8 +252,8 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	char	   *via;
 	PeerConnection *leader;
 	List	   *renames;
-	List	   *drops;
 	List	   *copies;
+	List	   *names = NIL;
 	ListCell   *cell;
 
 	require_shared_state();
@@ -359,16 +274,19 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	writer_outlive_change();
 	leader = connect_to_leader(via);
 	renames = missed_renames(leader);
-	drops = missed_drops(leader);
 	remove_predecessors(leader, node_name, conninfo);
 	inherited_logins_disable(leader, node_name, conninfo);	/* after leaving, nothing shows that this is a copy */
 	peer_close(leader);
 	lock_timer_start(check_blockers, BLOCKER_CHECK_MS);
 	copies = former_tables_list();
+	if (copies == NIL)
+		copies = former_tables_remembered();	/* an earlier call has left already */
+	foreach(cell, copies)
+		names = lappend(names, qualified_name_of(((FormerCopy *) lfirst(cell))->relid));
 	leave_to_rejoin();
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));
-	drop_tables(drops);
+	CommandCounterIncrement();
 	former_tables_remember(copies);
 	SPI_commit();
 
@@ -378,6 +296,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	join_keeping_rows(node_name, conninfo, via, PG_GETARG_BOOL(3));
 	lock_timer_stop();
 	former_member_forget_if_member();
+	report_obsolete_copies(copies, names);
 	SPI_finish();
 	PG_RETURN_VOID();
 }

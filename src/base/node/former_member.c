@@ -172,6 +172,7 @@ former_member_forget_tags(void)
 		return;
 	record = *earlier;
 	record.tags = NIL;
+	record.copies = NIL;
 	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);
 	former_member_write(&record);
 	LWLockRelease(QuorumShmem->log_state_lock);

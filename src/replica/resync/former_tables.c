@@ -2,18 +2,26 @@
  * former_tables.c
  *	  The IDs of the marked tables of a server that rejoins; see the header.
  *
- * Locks: QuorumShmem->log_state_lock, to write the record.
+ * Locks: QuorumShmem->log_state_lock, to write the record; ACCESS EXCLUSIVE on a table that is dropped.
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+#include "catalog/namespace.h"
 #include "common/hashfn.h"
+#include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/former_member.h"
 #include "base/node/shmem.h"
+#include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
 #include "replica/resync/former_tables.h"
+#include "replica/resync/missed_ddl.h"
+#include "replica/resync/snapshot_internal.h"
+#include "tables/table_dependents.h"
 
 static List *listed;
 
@@ -52,7 +60,6 @@ former_tables_remember(const List *tables)
 	FormerMember record;
 	ListCell   *cell;
 
-	/* A repeated call finds no marked tables, and keeps those of the first. */
 	if (tables == NIL || earlier == NULL)
 		return;
 	record = *earlier;
@@ -85,4 +92,92 @@ former_table_by_id(uint64 table_id)
 			return get_rel_name(copy.relid) != NULL && hash_name(copy.relid) == copy.name_hash ? copy.relid : InvalidOid;
 	}
 	return InvalidOid;
+}
+
+List *
+former_tables_remembered(void)
+{
+	const FormerMember *record = former_member_get();
+	List	   *copies = NIL;
+	ListCell   *cell;
+
+	foreach(cell, record != NULL ? record->copies : NIL)
+		copies = lappend(copies, memcpy(palloc(sizeof(FormerCopy)), lfirst(cell), sizeof(FormerCopy)));
+	foreach(cell, copies)
+		if (!OidIsValid(former_table_by_id(((FormerCopy *) lfirst(cell))->table_id)))
+			copies = foreach_delete_current(copies, cell);
+	return copies;
+}
+
+/* ---- tables that the cluster no longer has ---- */
+
+typedef struct Drop
+{
+	Oid			relid;
+	const List *copy_relids;	/* their foreign keys are the cluster's, which has dropped those too */
+} Drop;
+
+/* Without CASCADE, so that the table stays if a local view or foreign key needs it. */
+static void
+drop_table(void *argument)
+{
+	const Drop *drop = argument;
+	List	   *keys = internal_query_texts("SELECT conrelid, format('ALTER TABLE %s DROP CONSTRAINT %I',"
+											" conrelid::regclass, conname) FROM pg_constraint WHERE confrelid = $1",
+											OID_PARAMETER(drop->relid));
+
+	for (int i = 0; i < list_length(keys); i += 2)
+		if (list_member_oid(drop->copy_relids, atooid(list_nth(keys, i))))
+			internal_query_run(list_nth(keys, i + 1));
+	internal_query_run(psprintf("DROP TABLE %s", qualified_name_of(drop->relid)));
+}
+
+static void
+let_copy_go(Oid relid, bool was_dropped, const List *copy_relids)
+{
+	const char *name = qualified_name_of(relid);
+	const ErrorData *error = was_dropped ? table_try(drop_table, &(Drop) {relid, copy_relids}, true) : NULL;
+
+	if (was_dropped && error == NULL)
+		ereport(LOG, (errmsg("dropped table %s, which the cluster has dropped", name)));
+	else
+		ereport(LOG,
+				(errmsg("table %s is no longer replicated, and stays as a local table", name),
+				 error != NULL ? errdetail("The cluster has dropped the table, but here that fails: %s.",
+										   error->message) : 0));
+}
+
+void
+former_tables_drop_obsolete(const List *history, const List *sorted_tables)
+{
+	List	   *copies = former_tables_remembered();
+	List	   *copy_relids = NIL;
+	List	   *taken_over = NIL;
+	ListCell   *cell;
+
+	if (copies == NIL)
+		return;
+	foreach(cell, copies)
+		copy_relids = lappend_oid(copy_relids, ((FormerCopy *) lfirst(cell))->relid);
+
+	/* If a new table has the name of a dropped one, the copy becomes that table, with its local objects. */
+	foreach(cell, sorted_tables)
+	{
+		const IncomingTable *table = lfirst(cell);
+
+		if (!OidIsValid(former_table_by_id(table->table_id)))
+			taken_over = lappend_oid(taken_over,
+									 get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true)));
+	}
+	foreach(cell, copies)
+	{
+		const FormerCopy *copy = lfirst(cell);
+
+		if (incoming_table_by_id(sorted_tables, copy->table_id) != NULL || list_member_oid(taken_over, copy->relid))
+			continue;
+		LockRelationOid(copy->relid, AccessExclusiveLock);
+		if (former_table_by_id(copy->table_id) == copy->relid && !relation_has_replicated_schema(copy->relid))
+			let_copy_go(copy->relid, missed_ddl_has_drop(history, copy->table_id), copy_relids);
+		CommandCounterIncrement();
+	}
 }

@@ -2,8 +2,8 @@
  * former_tables.h
  *	  A server that rejoins remembers the IDs of its marked tables (base/node/former_member.h).
  *
- * The cluster can rename a table at any time up to the initial sync.  By its name alone, the old copy would
- * then stay behind with its local objects, or become another table.
+ * The cluster can rename or drop a table at any time up to the initial sync.  By its name alone, the old copy
+ * would then stay behind with its local objects, or become another table.
  *
  * Process: the backend that rejoins, and the apply worker in the initial sync.
  */
@@ -20,5 +20,11 @@ extern void former_tables_remember(const List *tables);
 
 /* InvalidOid if there is no such copy, or if a user has renamed it since, perhaps to save its rows. */
 extern Oid	former_table_by_id(uint64 table_id);
+
+/* All copies that the previous function finds (FormerCopy *). */
+extern List *former_tables_remembered(void);
+
+/* In the initial sync: drops the copies that the donor's history has dropped.  Its tables are sorted by ID. */
+extern void former_tables_drop_obsolete(const List *history, const List *sorted_tables);
 
 #endif							/* QUORUM_FORMER_TABLES_H */

@@ -9,9 +9,7 @@
 
 #include "nodes/pg_list.h"
 
-#include "transaction/remote/peer_query.h"
-
-/* The OIDs of this node's marked tables that a DROP TABLE in the peer's history names.  Needs the peer role. */
-extern List *missed_ddl_dropped_tables(PeerConnection *peer);
+/* Does the history (HistoryRow *) have a DROP TABLE that names this table? */
+extern bool missed_ddl_has_drop(const List *history, uint64 table_id);
 
 #endif							/* QUORUM_MISSED_DDL_H */

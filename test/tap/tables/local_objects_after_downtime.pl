@@ -197,8 +197,8 @@ $first->sql('UPDATE quorum.table_ddl SET log_format = log_format - 100');
 # ---- by a rejoin
 migrate('CREATE TABLE item (id int PRIMARY KEY, v int, old int); INSERT INTO item VALUES (1, 1)',
 	'CREATE TABLE tag (id int PRIMARY KEY, v int DEFAULT 1); CREATE TABLE bin (id int PRIMARY KEY)',
-	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released red green draft));
-$first->replicate(qw(item tag bin obsolete viewed released red green draft));
+	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released red green draft doomed saved));
+$first->replicate(qw(item tag bin obsolete viewed released red green draft doomed saved));
 migrate('ALTER TABLE item ADD FOREIGN KEY (old) REFERENCES obsolete');
 $cluster->wait_applied;
 $away->sql('CREATE VIEW items AS SELECT v FROM item; CREATE INDEX by_v ON item (v); CREATE VIEW bins AS TABLE bin;
@@ -238,13 +238,14 @@ my ($idle, $rejoining, $renaming) = map { WaitingSession->new($_) } $away, $away
 $idle->run(q{SET quorum.read_consistency = 'local'; BEGIN; TABLE item});
 $renaming->run('BEGIN; ALTER TABLE red RENAME TO swap; ALTER TABLE green RENAME TO red; ALTER TABLE swap RENAME TO green;
 	ALTER TABLE draft RENAME TO final; ALTER INDEX red_pkey RENAME TO swap; ALTER INDEX green_pkey RENAME TO red_pkey;
-	ALTER INDEX swap RENAME TO green_pkey');
+	ALTER INDEX swap RENAME TO green_pkey; DROP TABLE doomed, saved CASCADE');
 my $log_start = -s $away->logfile;
 $rejoining->send($rejoin);
 QuorumCluster::wait_until('the rejoin to get past an idle transaction, and to wait for the renames', sub {
-	return $first->sql(q{SELECT count(*) FROM pg_locks WHERE relation IN ('red'::regclass, 'green'::regclass, 'draft'::regclass)
-		AND NOT granted});
+	return $first->sql(q{SELECT count(*) FROM pg_locks WHERE relation IN ('red'::regclass, 'green'::regclass,
+		'draft'::regclass, 'doomed'::regclass, 'saved'::regclass) AND NOT granted});
 }, 30);
+$away->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; ALTER TABLE saved RENAME TO my_saved});
 $renaming->run('COMMIT');
 is($rejoining->outcome, '00000', 'the node rejoins') or diag($rejoining->error);
 $idle->send('TABLE item');
@@ -252,10 +253,12 @@ is($idle->outcome, '40001', 'a transaction that was in its way is aborted');
 is($away->sql('SELECT (TABLE reds), (TABLE green), (TABLE drafts), to_regclass($$draft$$)'), '1|1|3|',
 	'local views follow tables that are renamed during the rejoin');
 unlike(slurp_file($away->logfile, $log_start), qr/was renamed to set_aside/, 'whose indexes are not taken for local ones');
-is_deeply([ sort $rejoining->error =~ /table public\.(\w+) is no longer replicated/g ], [qw(released viewed)],
+is_deeply([ sort $rejoining->error =~ /table public\.(\w+) is no longer replicated/g ], [qw(my_saved released viewed)],
 	'with a warning for each table that stays local');
 is($away->sql(q{SELECT to_regclass('obsolete'), to_regclass('viewer'), to_regclass('released')}), '|viewer|released',
 	'a dropped table goes, unless a local view needs it');
+is($away->sql(q{SELECT to_regclass('doomed'), to_regclass('my_saved')}), '|my_saved',
+	'so does one that is dropped after the node has left, unless a user has renamed it here');
 $_->finish foreach $idle, $rejoining, $renaming;
 migrate('ALTER TABLE item ADD later int');
 $cluster->wait_applied;
