@@ -50,7 +50,7 @@ sub held_up
 # ---- a long CREATE DATABASE
 my ($creation, $blocker) = held_up('CREATE DATABASE other', q{COMMENT ON DATABASE template1 IS 'in the way'});
 commits('postgres', q{CREATE ROLE team; CREATE ROLE migrator IN ROLE team; CREATE ROLE keeper; CREATE ROLE readers;
-	CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO migrator; GRANT SELECT ON t TO keeper},
+	CREATE ROLE spare; CREATE TABLE t (id int PRIMARY KEY); ALTER TABLE t OWNER TO migrator; GRANT SELECT ON t TO keeper},
 	'DDL commits while a database is being created');
 ok(!$creation->is_done, 'which is still waiting');
 $blocker->finish;
@@ -70,7 +70,7 @@ my %related = (
 	'DDL in the same database' => start('postgres', 'CREATE TABLE second ()'),
 	'a change of a group of its role' => start('other', 'GRANT readers TO team'),
 	'a change of a role with privileges in its database' => start('other', 'ALTER ROLE keeper NOINHERIT'),
-	'renaming any role' => start('other', 'ALTER ROLE readers RENAME TO viewers'));
+	'renaming any role' => start('other', 'ALTER ROLE spare RENAME TO reserve'));
 my %waits = map { $_ => $migration->backend_pid . ' = ANY (pg_blocking_pids(pid)) AND pid = ' . $related{$_}->backend_pid } keys %related;
 ok(wait_for_process($leader, $waits{$_}), "$_ waits") foreach sort keys %related;
 my $role_change = $related{'a change of a role with privileges in its database'}->backend_pid;
