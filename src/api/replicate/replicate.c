@@ -210,11 +210,11 @@ await_member(const MemberState *member, PeerConnection *peer, const char *index)
 
 	for (;;)
 	{
-		PeerResult *answer = peer_query(peer, "SELECT coalesce(applied_index >= $1, false) FROM quorum.status"
+		PeerResult *answer = peer_query(peer, "SELECT applied_index >= $1 FROM quorum.status"
 										" WHERE node_name IS NOT NULL", 1, &index);
 		bool		is_applying = answer->row_count > 0 && !is_not_applying(member);
 
-		if (is_applying && answer->rows[0][0][0] == 't')
+		if (is_applying && answer->rows[0][0] != NULL && answer->rows[0][0][0] == 't')
 			return true;
 		if (wait_until(is_applying ? deadline : start_deadline, MEMBER_POLL_MS, WAIT_MEMBERSHIP))
 			continue;
