@@ -141,6 +141,11 @@ migrate('CREATE TABLE plan (id int PRIMARY KEY); CREATE TABLE late (id int PRIMA
 migrate('CREATE TABLE region (id int PRIMARY KEY)');
 $first->replicate(qw(plan late rate region));
 migrate('ALTER TABLE shop ADD region int REFERENCES region');
+
+# Unless both markings are replayed, the statements on account are not.
+migrate('CREATE TABLE hen (id int PRIMARY KEY, egg int); CREATE TABLE egg (id int PRIMARY KEY, hen int REFERENCES hen)',
+	'ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg', q{SELECT quorum.replicate_tables('{hen,egg}')},
+	'ALTER TABLE account ADD hen int REFERENCES hen');
 migrate('ALTER TABLE account ADD plan int REFERENCES plan', 'ALTER TABLE plan RENAME TO tariff',
 	'ALTER TABLE account RENAME mail TO email', 'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE account RENAME TO customer',
 	'DROP TABLE gone CASCADE', 'ALTER TABLE gap ADD CHECK (v > 0)', 'ALTER TABLE gap RENAME TO bridge', 'INSERT INTO bridge VALUES (1, 5)');
@@ -167,7 +172,7 @@ ok($result->{ok}, 'drop_local_objects gets past it') or diag($result->{stderr});
 like($result->{stderr}, qr/dropped local objects: view public.numbers, view public.more_numbers, view public.gones$/m,
 	'and names what it has dropped');
 catch_up();
-same_table($_, "$_ has the donor's definition and rows") foreach qw(customer tariff price bridge late counted diary);
+same_table($_, "$_ has the donor's definition and rows") foreach qw(customer tariff price bridge late counted diary hen egg);
 same_table('shop', 'a new foreign key does not follow a local table that had the name of its parent');
 is($away->sql('TABLE mails'), 'a', 'the view of a renamed column is kept');
 is($away->sql($kept), '300|by_cents|t|cheap|price', 'so are the local objects of a table that was marked again');
