@@ -97,6 +97,7 @@ class Bystander:
         self.episode, self.cluster, self.journal = episode, episode.cluster, episode.journal
         self.rng, self.receipts = random.Random(seed), receipts
         self.sessions, self.attempts = {}, []
+        self.last_writer = None
         self.well_at = {}       # by session: when it last worked.  A fault since then may have closed it.
 
     def run(self):
@@ -141,6 +142,10 @@ class Bystander:
         return self.connect(last, target_session_attrs='read-write')
 
     def write(self, session):
+        # An UPDATE by key does not wait for the log, so on another node it could lose against our own last commit.
+        if self.cluster.writes == 'any' and session.server is not self.last_writer:
+            session.sql(f'TABLE bystander.{self.receipts.name}_count')
+        self.last_writer = session.server
         receipts, row = self.receipts, self.receipts.begin()
         # Within one database, any rename may fail a transaction that has stored a name.
         stores_name = self.cluster.layout.instance and self.rng.random() < 0.2

@@ -20,6 +20,7 @@ def _read_expected():
 
 
 EXPECTED = _read_expected()
+STATEMENT = 'STATEMENT:  (BEGIN READ WRITE; )?'     # a transaction that is to be prepared comes as one string
 
 
 def summary_of(message):
@@ -36,9 +37,9 @@ def summary_of(message):
         text += ' that may be invalid'
     if message['sqlstate'] in ('XX000', '58P01'):
         text += ''.join(f' in {function}' for function in re.findall(r'LOCATION:  (\w+)', message[0]))
-    if re.search(r"STATEMENT:  SELECT nextval\('s\d'\)", message[0]):
+    if re.search(STATEMENT + r"SELECT nextval\('s\d'\)", message[0]):
         text += ' for a sequence that may be dropped'
-    if re.search(r'STATEMENT:  ALTER TABLE t\d SET UNLOGGED', message[0]):
+    if re.search(STATEMENT + r'ALTER TABLE t\d SET UNLOGGED', message[0]):
         text += ' for SET UNLOGGED'
     if re.search(r'STATEMENT:  SELECT quorum.wait_for\(\d+\); COMMIT', message[0]) and 'a member of' in text:
         text += ' after a commit'
