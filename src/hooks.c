@@ -18,11 +18,13 @@
 #include "postgres.h"
 #undef ENABLE_GSS				/* libpq/auth.h would need missing headers; Port is the same without */
 
+#include "access/xact.h"
 #include "executor/executor.h"
 #include "libpq/auth.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
+#include "utils/inval.h"
 
 #include "api/cluster/member_notice.h"
 #include "api/replicate/table_check.h"
@@ -177,6 +179,9 @@ utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree,
 	const UtilityCall call = {statement, query, read_only_tree, context, parameters, environment,
 							  destination, completion, -1, utility_rest};
 
+	/* The steps look up names without a lock.  They must not miss a table that the server is about to find. */
+	if (!IsA(statement->utilityStmt, TransactionStmt) && IsTransactionState())
+		AcceptInvalidationMessages();
 	utility_rest(&call);
 }
 

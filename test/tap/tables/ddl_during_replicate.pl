@@ -120,6 +120,41 @@ foreach my $name (map { "namesake$_" } 1 .. 5)
 }
 is(join("\n", slurp_file($second->logfile) =~ /LOG:  this node has stopped applying the log\n.*DETAIL:  (.*)/g), '', 'and no node has stopped');
 
+# ---- a table arrives under a name that the transaction has found to be unused
+$making->run('BEGIN; DROP TABLE IF EXISTS arrived');
+$first->sql(q{CREATE TABLE arrived (id int PRIMARY KEY); SELECT quorum.replicate('arrived')});
+$cluster->wait_applied;
+$making->run('ALTER TABLE arrived ADD more int; COMMIT');
+$cluster->all_show(q{SELECT relnatts FROM pg_class WHERE relname = 'arrived'}, 2, 'DDL on a table that has just arrived is replicated');
+
+# ---- or while the statement is starting: the event trigger runs before the server looks up the name
+$second->sql(<<'SQL');
+CREATE TABLE gate ();
+CREATE FUNCTION pass() RETURNS event_trigger LANGUAGE plpgsql AS
+	$$BEGIN IF current_setting('application_name') = 'gated' THEN LOCK gate IN ACCESS SHARE MODE; END IF; END$$;
+CREATE EVENT TRIGGER pass ON ddl_command_start EXECUTE FUNCTION pass();
+SQL
+$making->run('BEGIN; LOCK gate');
+my @starting = (
+	[ 'ALTER TABLE arriving ADD more int', '40001' ],
+	[ 'ALTER TABLE arriving RENAME CONSTRAINT positive TO other', '40001' ],
+	[ 'ALTER TABLE arriving RENAME v TO w', '40001' ],
+	[ 'CREATE UNIQUE INDEX ON arriving (v)', '40001' ],
+	[ 'CREATE RULE none AS ON DELETE TO arriving DO INSTEAD NOTHING', '0A000' ],
+	[ 'CREATE TABLE heir () INHERITS (arriving)', '0A000' ],
+	[ 'DROP TABLE arriving CASCADE', '0A000' ]);
+push @$_, begin_to_wait($second, "SET application_name = gated; $_->[0]") foreach @starting;
+$first->sql(q{CREATE TABLE arriving (id int PRIMARY KEY, v int CONSTRAINT positive CHECK (v > 0)); SELECT quorum.replicate('arriving')});
+$cluster->wait_applied;
+$making->run('COMMIT');
+foreach my $case (@starting)
+{
+	my ($sql, $expected, $session) = @$case;
+	is($session->outcome, $expected, "refused on a table that has arrived meanwhile: $sql") or diag($session->error);
+	$session->finish;
+}
+$second->sql('DROP EVENT TRIGGER pass');
+
 # ---- what_follows_at_once, here and on another node, finds the table there
 my @missing;
 foreach my $number (1 .. 30)
