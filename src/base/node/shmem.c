@@ -281,6 +281,16 @@ shmem_log_is_gone(void)
 	return pg_atomic_read_u32(&QuorumShmem->log_is_set_aside) != 0;
 }
 
+void
+shmem_report_if_log_is_gone(void)
+{
+	pg_memory_barrier();
+	if (shmem_log_is_gone())
+		ereport(ERROR,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("this node has left its cluster, and no longer has the log")));
+}
+
 bool
 shmem_node_is_out(void)
 {

@@ -257,6 +257,9 @@ extern void shmem_forget_node(void);
 /* Has the node left its cluster?  Then nothing more is applied. */
 extern bool shmem_log_is_gone(void);
 
+/* For a missing file: leave_cluster() renames the directory first, and ends the workers that use it afterwards. */
+extern void shmem_report_if_log_is_gone(void);
+
 /* Has it left, or been removed?  Then it learns of no more entries, so every wait for the log must ask this. */
 extern bool shmem_node_is_out(void);
 

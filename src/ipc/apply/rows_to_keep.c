@@ -17,6 +17,7 @@
 #include "storage/fd.h"
 
 #include "base/node/former_member.h"
+#include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/proposals/proposal_queue.h"
@@ -132,7 +133,10 @@ rows_to_keep_has(uint64 table_id)
 	bool		found = false;
 
 	if (!rows_to_keep_pending() || !read_file(&bytes))
+	{
+		shmem_report_if_log_is_gone();
 		return false;
+	}
 	data = (const uint8 *) bytes.data;
 	for (uint32 i = 0; i < get_uint32(data + HEAD_BYTES - 4) && !found; i++)
 		found = get_uint64(data + HEAD_BYTES + i * sizeof(uint64)) == table_id;

@@ -329,17 +329,6 @@ report_trimmed(uint64 index)
 			 errhint("How much of the log is kept depends on quorum.log_keep_size, quorum.log_retention_size and quorum.log_retention_age.")));
 }
 
-/* leave_cluster() renames the directory first, and ends the workers that read from it afterwards. */
-static void
-report_if_set_aside(void)
-{
-	pg_memory_barrier();
-	if (pg_atomic_read_u32(&QuorumShmem->log_is_set_aside) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_ADMIN_SHUTDOWN),
-				 errmsg("this node has left its cluster, and no longer has the log")));
-}
-
 /* False: there is no such file. */
 static bool
 open_index_for_read(uint64 first_index)
@@ -385,7 +374,7 @@ fill_cache(uint64 index)
 	if (length < 0 && errno == ENOENT && is_trimmed(index))
 		return;					/* fd.c had closed it meanwhile */
 	if (length < 0)
-		report_if_set_aside();
+		shmem_report_if_log_is_gone();
 	if (length < 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
@@ -428,7 +417,7 @@ chosen_log_try_read_item(uint64 index, LogItem *item)
 	cached_count = 0;			/* the next attempt looks at the file again */
 	if (is_trimmed(index))
 		return false;
-	report_if_set_aside();
+	shmem_report_if_log_is_gone();
 	make_path(QUORUM_DIRECTORY, file_of(index), path);
 	ereport(ERROR,
 			(errcode(ERRCODE_DATA_CORRUPTED),
@@ -475,7 +464,7 @@ open_segment_for_read(const LogItem *item)
 	if (segment_file < 0 && errno == ENOENT && is_trimmed(item->index))
 		report_trimmed(item->index);
 	if (segment_file < 0)
-		report_if_set_aside();
+		shmem_report_if_log_is_gone();
 	if (segment_file < 0)
 		ereport(ERROR,
 				(errcode_for_file_access(),
@@ -562,7 +551,7 @@ read_value(const LogItem *item, char *bytes, uint32 length)
 		if (part < 0 && errno == ENOENT && is_trimmed(item->index))
 			report_trimmed(item->index);
 		if (part < 0)
-			report_if_set_aside();
+			shmem_report_if_log_is_gone();
 		if (part < 0)
 			ereport(ERROR,
 					(errcode_for_file_access(),

@@ -522,6 +522,9 @@ go_on(void)
 {
 	bool		progressed;
 
+	if (shmem_log_is_gone())
+		return false;			/* this worker is about to be ended */
+
 	/* Not only entries wait for locks, and whoever holds one may be waiting for this worker. */
 	lock_checks_start();
 	database_task_reclaim();

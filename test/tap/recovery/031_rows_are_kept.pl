@@ -11,6 +11,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(usleep);
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => <<'CONF');
 quorum.log_keep_size = '16MB'
@@ -328,6 +329,38 @@ like(log_since($victim, $log_position), qr/table "public\.wide" cannot be read o
 like(counts_of(log_since($victim, $log_position), 'main'), qr/^\d{5,} rows kept, 0 copied, 0 deleted$/, 'the others are kept all the same');
 is_same_everywhere('after the copy of a damaged table');
 indexes_are_whole($victim, 'after the copy of a damaged table');
+
+# ---- The node leaves again during its initial sync, as a repeated rejoin_cluster() does.  That takes away the list of the rows to keep.
+{
+	leave_and_change('ALTER SYSTEM SET quorum.lock_grace_period = 600000');
+	$victim->reload;
+	my ($reader, $caller) = map { WaitingSession->new($victim) } 1 .. 2;
+	$reader->run('BEGIN; LOCK ' . join(', ', @tables) . ' IN ACCESS SHARE MODE');
+	$caller->send(join_call($victim, $helper, ', keep_rows => true'));
+	QuorumCluster::wait_until('the initial sync to wait for its first table', sub {
+		return $victim->sql(q{SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'quorum apply'}) eq 'relation';
+	}, 60);
+	$victim->sql('SELECT pg_cancel_backend(' . $caller->backend_pid . ')');
+	$caller->outcome;
+
+	# Leaving ends the apply worker only after the consensus worker.
+	my $consensus = $victim->worker_pid('consensus');
+	kill('STOP', $consensus);
+	$log_position = -s $victim->logfile;
+	$caller->send('SELECT quorum.leave_cluster(force => true)');
+	QuorumCluster::wait_until('the list to be gone', sub { !-e $mark });
+	$reader->run('COMMIT');
+	QuorumCluster::wait_until('the initial sync to fail', sub { log_since($victim, $log_position) =~ /ERROR:/ });
+	unlike(log_since($victim, $log_position), qr/were saved in|local objects block|could not create file/,
+		'the initial sync does not go on without that list');
+	kill('CONT', $consensus);
+	is($caller->outcome, '00000', 'the node leaves') or diag($caller->error);
+	$_->finish foreach $reader, $caller;
+	$helper->sql("SELECT quorum.remove_node('$name')", timeout => 90);
+	$victim->sql(join_call($victim, $helper, ', keep_rows => true'), timeout => 120);
+	delete $victim->{outside};
+	is_same_everywhere('after an abandoned initial sync');
+}
 
 # ---- who_may_ask -----------------------------------------------------------------------------------------------------------------------------------
 my $id = $victim->sql(q{SELECT table_id FROM quorum.replicated_table WHERE table_name = 'main'});
