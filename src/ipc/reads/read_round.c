@@ -241,6 +241,15 @@ read_round_poll(uint64 *index)
 	return state;
 }
 
+bool
+read_round_has_reader(int backend_id)
+{
+	ReaderState state = backend_id > NOBODY && backend_id <= MaxBackends ?
+		*(volatile ReaderState *) &rounds->readers[backend_id].state : READER_IDLE;
+
+	return state == READER_ASKED || state == READER_APPLYING;
+}
+
 uint64
 read_round_ms_without_quorum(void)
 {

@@ -51,6 +51,9 @@ extern void read_round_await_index(uint64 index);
 /* *index: of a reader that is APPLYING or DONE. */
 extern ReaderState read_round_poll(uint64 *index);
 
+/* A hint, for any process: is that backend waiting to read?  See invariant 3. */
+extern bool read_round_has_reader(int backend_id);
+
 /* Since when this node has had no quorum, in ms; 0 if it has one. */
 extern uint64 read_round_ms_without_quorum(void);
 

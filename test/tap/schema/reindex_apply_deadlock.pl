@@ -69,15 +69,18 @@ $writer->sql('UPDATE t SET u = u WHERE id = 1');
 ok($node->query('SELECT FROM t', timeout => 30)->{ok}, 'a failed CREATE INDEX does not protect its transaction');
 $client->finish;
 
-# Apply queues behind VACUUM FULL, that behind REINDEX, and that waits for a transaction whose COMMIT waits for apply.
+# Apply queues behind VACUUM FULL, that behind REINDEX, and that waits for a transaction which waits for apply.
+foreach my $case ([ 'committing', 'BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO p VALUES (100)', 'COMMIT' ],
+	[ 'reading', 'BEGIN; DECLARE c CURSOR FOR SELECT 1', 'SELECT FROM p' ])
 {
+	my ($doing, $beginning, $statement) = @$case;
 	my ($unrelated, $reindex, $vacuum) = map { WaitingSession->new($node) } 1 .. 3;
 	my $await_waiters = sub {
 		my ($count) = @_;
 		QuorumCluster::wait_until("$count lock waits", sub {
 			$node->sql('SET quorum.read_consistency = local; SELECT count(*) FROM pg_locks WHERE NOT granted') == $count });
 	};
-	$unrelated->run('BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT INTO p VALUES (100)');
+	$unrelated->run($beginning);
 	$reindex->send('REINDEX INDEX CONCURRENTLY t_pkey');
 	$await_waiters->(1);
 	$vacuum->send('VACUUM FULL t');
@@ -85,12 +88,14 @@ $client->finish;
 	kill('STOP', $frozen = $node->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum lock watcher'}));
 	$writer->sql('UPDATE t SET u = u WHERE id = 1');
 	$await_waiters->(3);
-	$unrelated->send('COMMIT');
+	$unrelated->send($statement);
+	$unrelated->wait_until_waiting_or_done;
 	QuorumCluster::wait_until('the commit to be chosen', sub { $writer->sql('SELECT count(*) FROM p') == 1 });
 	kill('CONT', $frozen);
 	undef $frozen;
-	is($unrelated->outcome, '00000', 'a committing transaction is not the victim of a deadlock with maintenance');
+	is($unrelated->outcome, '00000', "a $doing transaction is not the victim of a deadlock with maintenance");
 	is($vacuum->outcome, '40001', 'the maintenance that blocks apply is');
+	$unrelated->run('ROLLBACK');
 	is($reindex->outcome, '00000', 'and the other one finishes');
 	$_->finish foreach $unrelated, $reindex, $vacuum;
 }

@@ -47,6 +47,7 @@
 #include "ipc/apply/open_requests.h"
 #include "ipc/proposals/abort_marks.h"
 #include "ipc/proposals/turn.h"
+#include "ipc/reads/read_round.h"
 #include "log/entries/chosen_log.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/streaming/streaming_apply.h"
@@ -246,15 +247,16 @@ apply_give_way(int maintenance_pid)
 }
 
 /*
- * Maintenance that blocks apply deadlocks if it waits for a committing transaction, which waits for apply.
- * That one can no longer be aborted with a known outcome, and with CONCURRENTLY it may be unrelated.
+ * Maintenance that blocks apply deadlocks if it waits for a transaction that commits or reads, and so waits
+ * for apply.  A commit can no longer be aborted with a known outcome.  With CONCURRENTLY either may be
+ * unrelated, and each further reader would cost another grace period.
  */
 static bool
 maintenance_give_way(int pid, VirtualTransactionId vxid)
 {
 	const Blocker *blocker = follow_blockers(pid, true);
 
-	if (blocker == NULL || !proposal_has_left(blocker->pid))
+	if (blocker == NULL || (!proposal_has_left(blocker->pid) && !read_round_has_reader(VXID_BACKEND_ID(blocker->vxid))))
 		return false;
 	if (grace_period_is_over(blocker->vxid))
 		abort_transaction(pid, vxid, true);
