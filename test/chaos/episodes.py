@@ -1,4 +1,5 @@
 """The random mode: each episode draws a few kinds of statements and faults, and runs them together."""
+import math
 import random
 import re
 import threading
@@ -165,9 +166,11 @@ class Episode:
     def _await_copies(self):
         """The faults end, but the load goes on: a join, a resync or a repair must not need a quiet cluster."""
         self.faults_ended.set()
-        deadline = time.monotonic() + PATIENCE
+        began = time.time()
         while (copies := self.outages.unfinished_copies()) and not self.journal.is_fatal:
-            if time.monotonic() > deadline:
+            # The last fault may still be keeping its node down.
+            since = max([began] + [each.struck_until for each in copies if each.struck_until < math.inf])
+            if time.time() > since + PATIENCE:
                 name = 'heal' if copies[0].job and copies[0].job.name == 'heal' else copies[0].name
                 return self.journal.report('hang', f'{name} does not end while the load runs', copies[0].node.name)
             self._calm()
