@@ -85,6 +85,14 @@ extern const SharedArea snapshot_progress_area;
 extern SnapshotProgress *SnapshotShmem;
 extern void snapshot_progress_get(SnapshotProgress *progress);
 
+static inline bool
+snapshot_attempt_is_running(void)
+{
+	SnapshotPhase phase = *(volatile SnapshotPhase *) &SnapshotShmem->phase;
+
+	return phase != SNAPSHOT_NONE && phase != SNAPSHOT_WAITING && phase != SNAPSHOT_DONE;
+}
+
 /* The node belongs to no cluster, so an earlier resync is no longer shown. */
 extern void snapshot_progress_forget(void);
 

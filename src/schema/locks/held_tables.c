@@ -88,10 +88,7 @@ typedef struct HeldTable
 static bool
 node_is_copying(void)
 {
-	SnapshotPhase phase = *(volatile SnapshotPhase *) &SnapshotShmem->phase;
-
-	return rows_to_keep_pending() ||
-		(phase != SNAPSHOT_NONE && phase != SNAPSHOT_WAITING && phase != SNAPSHOT_DONE);
+	return rows_to_keep_pending() || snapshot_attempt_is_running();
 }
 
 /*

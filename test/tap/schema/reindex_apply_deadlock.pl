@@ -100,6 +100,22 @@ foreach my $case ([ 'committing', 'BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT
 	$_->finish foreach $unrelated, $reindex, $vacuum;
 }
 
+# A resync holds catalog locks while its pg_dump logs in, which would queue behind VACUUM FULL.  pg_dumpall runs first.
+{
+	my ($holder, $resync, $vacuum) = map { WaitingSession->new($node) } 1 .. 3;
+	my $waiters = 'SELECT count(*) FROM pg_locks WHERE NOT granted';
+	$holder->run(q{SET quorum.read_consistency = local; BEGIN; SET LOCAL quorum.ddl = 'local'; LOCK pg_shdescription});
+	$resync->send('SELECT quorum.resync()');
+	QuorumCluster::wait_until('pg_dumpall to wait', sub { $holder->run($waiters) == 1 });
+	$vacuum->send('VACUUM FULL pg_authid');
+	QuorumCluster::wait_until('VACUUM FULL to wait', sub { $vacuum->is_done || $holder->run($waiters) >= 2 });
+	$holder->run('COMMIT');
+	is($vacuum->outcome, '40001', 'VACUUM FULL of a catalog gives way to a resync');
+	is($resync->outcome, '00000', 'which finishes') or diag($resync->error);
+	$_->finish foreach $holder, $resync, $vacuum;
+	$cluster->wait_applied;
+}
+
 # The server looks for a deadlock only once, so it finds none that forms later.
 sub wait_for_check { return QuorumCluster::wait_until('the check', sub { slurp_file($node->logfile) =~ /still waiting for AccessExcl/ }); }
 is(reindex_against('t_u_key', 'UPDATE t SET u = 3 - u', '1h', \&wait_for_check), '00000', 'apply gives way, and REINDEX finishes');

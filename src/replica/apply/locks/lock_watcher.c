@@ -36,6 +36,7 @@
 #include "base/node/config.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
+#include "base/node/snapshot_progress.h"
 #include "base/node/worker_type.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -380,13 +381,37 @@ look_at_blockers_of(int apply_pid, bool notes)
 		QuorumShmem->apply_blocked_by = count > 0 ? blockers[0].pid : 0;
 }
 
+static bool
+is_lock_on_catalog(const LOCK *lock)
+{
+	return lock->tag.locktag_type == LOCKTAG_RELATION && lock->tag.locktag_field2 < FirstNormalObjectId;
+}
+
+/*
+ * A copy of the tables holds catalog locks until it commits, and meanwhile waits for pg_dump on this node.
+ * That would queue behind a session that wants a catalog for itself, as would every login behind one that
+ * wants pg_authid.  The deadlock detector does not see the wait for a program.
+ */
+static void
+abort_if_ahead_of_copy(const PGPROC *process, const LOCK *lock)
+{
+	VirtualTransactionId vxid;
+
+	if (!snapshot_attempt_is_running() || !is_lock_on_catalog(lock) || process->waitLockMode != AccessExclusiveLock ||
+		GetBackgroundWorkerTypeByPid(process->pid) != NULL)
+		return;
+	vxid = transaction_of(process->pid);
+	if (VirtualTransactionIdIsValid(vxid) && grace_period_is_over(vxid))
+		abort_transaction(process->pid, vxid, true);
+}
+
 /* One of our workers, or a parallel worker of one.  It may still be connecting, and so have no timer. */
 static bool
 is_worker_blocked_on_catalog(const PGPROC *process, const LOCK *lock)
 {
 	const PGPROC *leader = *(PGPROC *const volatile *) &process->lockGroupLeader;
 
-	return lock->tag.locktag_type == LOCKTAG_RELATION && lock->tag.locktag_field2 < FirstNormalObjectId &&
+	return is_lock_on_catalog(lock) &&
 		GetBackgroundWorkerTypeByPid(process->pid) != NULL && is_our_worker(leader != NULL ? leader->pid : process->pid);
 }
 
@@ -404,6 +429,8 @@ free_silent_waiters(void)
 
 		if (lock != NULL && (is_worker_blocked_on_catalog(process, lock) || proposal_is_granted(process->pid)))
 			end_after_grace_period(follow_blockers(process->pid, true));
+		else if (lock != NULL)
+			abort_if_ahead_of_copy(process, lock);
 	}
 }
 
