@@ -103,6 +103,7 @@ class Plan:
 class Episode:
     def __init__(self, oracles, plan):
         self.oracles, self.plan = oracles, plan
+        oracles.may_have_pending_detach |= 'detach-concurrently' in plan.ddl
         self.cluster, self.journal, self.ledger, self.logs = (oracles.cluster, oracles.journal, oracles.ledger,
                                                               oracles.logs)
         self.ended, self.ended_at = threading.Event(), None

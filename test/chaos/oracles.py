@@ -152,6 +152,7 @@ class Oracles:
         self.receipts = Receipts(cluster)
         self.local_receipts = [LocalReceipts(cluster, node) for node in cluster.nodes
                                if cluster.layout.setup == 'marked']
+        self.may_have_pending_detach = False    # now, or in an earlier episode
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name
         self._describing_hang = threading.Lock()
@@ -226,6 +227,9 @@ class Oracles:
             with node.connect(dbname=self.database,
                               options=f'-c statement_timeout={PATIENCE}s {_NO_INDEXES}') as connection:
                 for name, query in [*_RULES.items(), *connection.execute(_CONSTRAINT_RULES).fetchall()]:
+                    # PostgreSQL's foreign keys overlook the referencing rows of a partition whose detach is pending.
+                    if self.may_have_pending_detach and name.startswith('foreign key') and ' ONLY part1 ' in query:
+                        continue
                     if rows := connection.execute(query).fetchall():
                         self.journal.report('integrity', name, (node.name, query, rows[:5]), fatal=True)
 
