@@ -100,21 +100,29 @@ foreach my $case ([ 'committing', 'BEGIN ISOLATION LEVEL REPEATABLE READ; INSERT
 	$_->finish foreach $unrelated, $reindex, $vacuum;
 }
 
-# A resync holds catalog locks while its pg_dump logs in, which would queue behind VACUUM FULL.  pg_dumpall runs first.
+# A resync holds catalog locks while its pg_dump logs in, which would queue behind VACUUM FULL.  And it needs the table
+# of a REINDEX that waits for its snapshot.  The lock on pg_shdescription holds it up in pg_dumpall, which runs first.
+foreach my $statement ('VACUUM FULL pg_authid', 'REINDEX INDEX CONCURRENTLY t_pkey')
 {
-	my ($holder, $resync, $vacuum) = map { WaitingSession->new($node) } 1 .. 3;
+	my ($holder, $resync, $maintenance) = map { WaitingSession->new($node) } 1 .. 3;
 	my $waiters = 'SELECT count(*) FROM pg_locks WHERE NOT granted';
 	$holder->run(q{SET quorum.read_consistency = local; BEGIN; SET LOCAL quorum.ddl = 'local'; LOCK pg_shdescription});
 	$resync->send('SELECT quorum.resync()');
 	QuorumCluster::wait_until('pg_dumpall to wait', sub { $holder->run($waiters) == 1 });
-	$vacuum->send('VACUUM FULL pg_authid');
-	QuorumCluster::wait_until('VACUUM FULL to wait', sub { $vacuum->is_done || $holder->run($waiters) >= 2 });
+
+	# The resync goes on without its caller, for whose snapshot REINDEX would wait too.
+	$holder->run('SELECT pg_cancel_backend(' . $resync->backend_pid . ')');
+	$resync->outcome;
+	$maintenance->run(q{SET deadlock_timeout = '1h'});
+	$maintenance->send($statement);
+	QuorumCluster::wait_until("$statement to wait", sub { $maintenance->is_done || $holder->run($waiters) >= 2 });
 	$holder->run('COMMIT');
-	is($vacuum->outcome, '40001', 'VACUUM FULL of a catalog gives way to a resync');
-	is($resync->outcome, '00000', 'which finishes') or diag($resync->error);
-	$_->finish foreach $holder, $resync, $vacuum;
+	is($maintenance->outcome, '40001', "$statement gives way to a resync");
+	QuorumCluster::wait_until('the resync to end', sub { $node->sql('SELECT phase FROM quorum.snapshot_progress') eq 'done' });
+	$_->finish foreach $holder, $resync, $maintenance;
 	$cluster->wait_applied;
 }
+$node->sql('DROP INDEX IF EXISTS t_pkey_ccnew');
 
 # The server looks for a deadlock only once, so it finds none that forms later.
 sub wait_for_check { return QuorumCluster::wait_until('the check', sub { slurp_file($node->logfile) =~ /still waiting for AccessExcl/ }); }

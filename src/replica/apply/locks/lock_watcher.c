@@ -235,15 +235,19 @@ dry_run_give_way(int blocker_pid)
 /*
  * CONCURRENTLY waits for transactions while it holds its locks, so it may wait for the apply worker
  * that it blocks.  Apply then rolls back and retries, which loses less.  Each such wait is for one
- * transaction, so the maintenance makes progress.
+ * transaction, so the maintenance makes progress.  But a copy of the tables would lose all its work.
  */
 static void
-apply_give_way(int maintenance_pid)
+apply_give_way(int maintenance_pid, VirtualTransactionId vxid)
 {
 	const Blocker *blocker = follow_blockers(maintenance_pid, true);
 
-	if (blocker != NULL && blocker->pid != 0 && blocker->pid == applier_pid() &&
-		GetBackgroundWorkerTypeByPid(blocker->member_pid) != NULL)
+	if (blocker == NULL || blocker->pid == 0 || blocker->pid != applier_pid() ||
+		GetBackgroundWorkerTypeByPid(blocker->member_pid) == NULL)
+		return;
+	if (snapshot_attempt_is_running())
+		abort_transaction(maintenance_pid, vxid, true);
+	else
 		(void) kill(blocker->pid, SIGINT);
 }
 
@@ -272,7 +276,7 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
 	{
 		QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = pid;
-		apply_give_way(pid);
+		apply_give_way(pid, vxid);
 		if (!maintenance_give_way(pid, vxid))
 			free_maintenance(pid);
 		return;
