@@ -133,6 +133,9 @@ refused('DROP IF EXISTS in a missing schema', '', 'DROP TYPE IF EXISTS mood, lat
 refused('DROP ROLE IF EXISTS', 'CREATE ROLE leaving', 'DROP ROLE IF EXISTS leaving, coming', 'CREATE ROLE coming');
 refused("REVOKE $_", '', "REVOKE $_", 'GRANT SELECT (v) ON bill TO r')
   foreach 'SELECT ON bill FROM r', 'ALL ON ALL TABLES IN SCHEMA main FROM r';
+my @grantor = ('ALTER TABLE bill OWNER TO r', 'GRANT SELECT (v) ON bill TO PUBLIC');
+refused('a new owner beside a column privilege', 'GRANT ALL ON SCHEMA main TO r', @grantor);
+refused('a column privilege beside a new owner', 'GRANT ALL ON SCHEMA main TO r', reverse @grantor);
 refused('default privileges', 'ALTER DEFAULT PRIVILEGES IN SCHEMA main GRANT SELECT ON TABLES TO r',
 	'ALTER DEFAULT PRIVILEGES IN SCHEMA main, tenant REVOKE SELECT ON TABLES FROM r',
 	'ALTER DEFAULT PRIVILEGES IN SCHEMA tenant GRANT SELECT ON TABLES TO r');
