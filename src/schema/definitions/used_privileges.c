@@ -4,7 +4,7 @@
  *
  * Their committed state must be the same at COMMIT as before the statement.
  *
- * Locks: ACCESS SHARE on the catalogs, during each scan.
+ * Locks: ACCESS SHARE on the catalogs, during each scan, and on the tables of a column GRANT until COMMIT.
  */
 #include "postgres.h"
 
@@ -20,6 +20,7 @@
 #include "catalog/pg_namespace.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "utils/acl.h"
 #include "utils/array.h"
@@ -36,7 +37,6 @@
 typedef enum PrivilegeKind
 {
 	PRIVILEGES_ON_COLUMNS,		/* of a relation, for these grantees */
-	PRIVILEGES_OF_OWNER,		/* of a relation: who that is */
 	PRIVILEGES_OF_MEMBERS,		/* in a role, for these members */
 	PRIVILEGES_BY_DEFAULT		/* on the new objects of a role, in these schemas */
 } PrivilegeKind;
@@ -45,7 +45,7 @@ typedef struct UsedPrivileges
 {
 	PrivilegeKind kind;
 	Oid			object;			/* the relation or role */
-	List	   *among;			/* OIDs of the grantees (NIL for all), members or schemas */
+	List	   *among;			/* OIDs of the grantees, members or schemas */
 	List	   *columns;		/* String; NIL for all */
 	uint64		state;			/* see read_state() */
 	TransactionId xid;			/* of the statement's subtransaction */
@@ -74,7 +74,7 @@ is_granted_column(const UsedPrivileges *privileges, HeapTuple row)
 	table_close(catalog, AccessShareLock);
 	acl = DatumGetAclP(value);
 	for (int i = 0; i < ACL_NUM(acl); i++)
-		if (privileges->among == NIL || list_member_oid(privileges->among, ACL_DAT(acl)[i].ai_grantee))
+		if (list_member_oid(privileges->among, ACL_DAT(acl)[i].ai_grantee))
 			return true;
 	return false;
 }
@@ -95,8 +95,6 @@ rows_of(const UsedPrivileges *privileges, Snapshot snapshot)
 	if (privileges->kind == PRIVILEGES_ON_COLUMNS)
 		return catalog_scan_by_oid(AttributeRelationId, AttributeRelidNumIndexId, snapshot,
 								   Anum_pg_attribute_attrelid, privileges->object);
-	if (privileges->kind == PRIVILEGES_OF_OWNER)
-		return catalog_scan_by_oid(RelationRelationId, ClassOidIndexId, snapshot, Anum_pg_class_oid, privileges->object);
 	if (privileges->kind == PRIVILEGES_OF_MEMBERS)
 		return catalog_scan_by_oid(AuthMemRelationId, AuthMemRoleMemIndexId, snapshot,
 								   Anum_pg_auth_members_roleid, privileges->object);
@@ -119,9 +117,7 @@ read_state(const UsedPrivileges *privileges)
 	{
 		HeapTuple	row = lfirst(cell);
 
-		if (privileges->kind == PRIVILEGES_OF_OWNER)
-			state = ((Form_pg_class) GETSTRUCT(row))->relowner;
-		else if (is_concerned(privileges, row))
+		if (is_concerned(privileges, row))
 			state = hash_combine64(state, hash_bytes_uint32_extended(HeapTupleHeaderGetRawXmin(row->t_data), 0));
 	}
 	UnregisterSnapshot(snapshot);
@@ -213,33 +209,37 @@ granted_relations(const GrantStmt *grant)
 	return relations;
 }
 
-/*
- * REVOKE skips a column without privileges.  GRANT writes the row of each column that it names, with the
- * table's owner as the grantor, but not the table's row.
- */
 static List *
-look_up_columns(const GrantStmt *grant)
+look_up_columns(const GrantStmt *revoke)
 {
-	ListCell   *cell;
-
-	if (!grant->is_grant)
-		return look_up(PRIVILEGES_ON_COLUMNS, granted_relations(grant), role_oids(grant->grantees), revoked_columns(grant));
-	foreach(cell, grant->privileges)
-		if (lfirst_node(AccessPriv, cell)->cols != NIL)
-			return look_up(PRIVILEGES_OF_OWNER, granted_relations(grant), NIL, NIL);
-	return NIL;
+	return look_up(PRIVILEGES_ON_COLUMNS, granted_relations(revoke), role_oids(revoke->grantees), revoked_columns(revoke));
 }
 
-/* A new owner becomes the grantor of all column privileges, but GRANT does not wait for the table's lock. */
-static List *
-look_up_for_new_owner(const AlterTableStmt *alter)
+static bool
+grants_on_columns(const GrantStmt *grant)
 {
 	ListCell   *cell;
 
-	foreach(cell, alter->cmds)
-		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_ChangeOwner)
-			return look_up(PRIVILEGES_ON_COLUMNS, list_make1_oid(RangeVarGetRelid(alter->relation, NoLock, true)), NIL, NIL);
-	return NIL;
+	foreach(cell, grant->is_grant && grant->objtype == OBJECT_TABLE ? grant->privileges : NIL)
+		if (lfirst_node(AccessPriv, cell)->cols != NIL)
+			return true;
+	return false;
+}
+
+void
+used_privileges_lock(DdlStatement *statement)
+{
+	const GrantStmt *grant = castNode(GrantStmt, statement->node);
+	ListCell   *cell;
+
+	if (!grants_on_columns(grant))
+		return;
+	if (grant->targtype == ACL_TARGET_OBJECT)
+		foreach(cell, grant->objects)
+			(void) RangeVarGetRelid(lfirst_node(RangeVar, cell), AccessShareLock, true);
+	else
+		foreach(cell, granted_relations(grant))
+			LockRelationOid(lfirst_oid(cell), AccessShareLock);
 }
 
 static List *
@@ -274,10 +274,10 @@ look_up_defaults(const AlterDefaultPrivilegesStmt *alter)
 List *
 used_privileges_look_up(Node *statement)
 {
-	if (IsA(statement, GrantStmt) && ((GrantStmt *) statement)->objtype == OBJECT_TABLE)
+	/* GRANT writes the row of each column that it names, but REVOKE skips a column without privileges. */
+	if (IsA(statement, GrantStmt) && !((GrantStmt *) statement)->is_grant &&
+		((GrantStmt *) statement)->objtype == OBJECT_TABLE)
 		return look_up_columns((GrantStmt *) statement);
-	if (IsA(statement, AlterTableStmt))
-		return look_up_for_new_owner((AlterTableStmt *) statement);
 	if (IsA(statement, GrantRoleStmt))
 		return look_up_members((GrantRoleStmt *) statement);
 	if (IsA(statement, AlterDefaultPrivilegesStmt))
@@ -329,8 +329,8 @@ used_privileges_check(void)
 	foreach(cell, used)
 	{
 		const UsedPrivileges *privileges = lfirst(cell);
-		bool		is_relation = privileges->kind == PRIVILEGES_ON_COLUMNS || privileges->kind == PRIVILEGES_OF_OWNER;
-		ObjectAddress object = {is_relation ? RelationRelationId : AuthIdRelationId, privileges->object, 0};
+		ObjectAddress object = {privileges->kind == PRIVILEGES_ON_COLUMNS ? RelationRelationId : AuthIdRelationId,
+		privileges->object, 0};
 		const char *description;
 
 		if (!TransactionIdIsCurrentTransactionId(privileges->xid) || read_state(privileges) == privileges->state)

@@ -16,6 +16,15 @@
 
 #include "nodes/pg_list.h"
 
+#include "schema/common/ddl_statement.h"
+
+/*
+ * Before GRANT.  A column privilege records the table's owner as its grantor, and a change of owner
+ * rewrites those that it can see.  So each must wait for the other.  PostgreSQL takes this lock itself
+ * from version 18 on, but not for ALL TABLES IN SCHEMA.
+ */
+extern void used_privileges_lock(DdlStatement *statement);
+
 /* Before any statement: reads the privileges that it is about, for the next function. */
 extern List *used_privileges_look_up(Node *statement);
 

@@ -16,6 +16,7 @@
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
 #include "schema/common/security_labels.h"
+#include "schema/definitions/used_privileges.h"
 #include "schema/extensions/ddl_extensions.h"
 #include "schema/indexes/concurrent_replay.h"
 #include "schema/indexes/concurrently.h"
@@ -251,7 +252,8 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(GrantRoleStmt, .targets = {ddl_target_database},
 			   .adapt = {ddl_adapt_roles}, .prepare = {local_roles_adapt_statement}),
 	REPLICATED(GrantStmt, .constants = CONSTANTS_GRANTED | CONSTANTS_DATABASES | CONSTANTS_GRANTOR,
-			   .check = {ddl_check_names}, .targets = {ddl_target_large_objects, ddl_target_granted},
+			   .check = {ddl_check_names, used_privileges_lock},
+			   .targets = {ddl_target_large_objects, ddl_target_granted},
 			   .describe = {ddl_sets_note, ddl_note_database_names, ddl_note_grantor},
 			   .adapt = {ddl_adapt_roles, ddl_adapt_database_name, ddl_sets_adapt}),
 	REPLICATED(AlterDefaultPrivilegesStmt, .before = {ddl_note_new_owners},

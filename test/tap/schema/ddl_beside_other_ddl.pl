@@ -120,7 +120,7 @@ my $next = 'CREATE TABLE main.next (v int)';
 if ($version < 180_000)    # later ones lock the table
 {
 	refused('a column privilege on a swapped table', "$next; GRANT SELECT (v) ON bill TO r",
-		'GRANT SELECT (v) ON bill TO r', swap('TABLE', 'bill', 'next'));
+		'REVOKE SELECT (v) ON bill FROM r', swap('TABLE', 'bill', 'next'));
 }
 refused('the argument type of a function',
 	"CREATE TYPE main.humor AS ENUM (); CREATE FUNCTION main.f(mood) $function; CREATE FUNCTION main.f(humor) $function",
@@ -133,9 +133,6 @@ refused('DROP IF EXISTS in a missing schema', '', 'DROP TYPE IF EXISTS mood, lat
 refused('DROP ROLE IF EXISTS', 'CREATE ROLE leaving', 'DROP ROLE IF EXISTS leaving, coming', 'CREATE ROLE coming');
 refused("REVOKE $_", '', "REVOKE $_", 'GRANT SELECT (v) ON bill TO r')
   foreach 'SELECT ON bill FROM r', 'ALL ON ALL TABLES IN SCHEMA main FROM r';
-my @grantor = ('ALTER TABLE bill OWNER TO r', 'GRANT SELECT (v) ON bill TO PUBLIC');
-refused('a new owner beside a column privilege', 'GRANT ALL ON SCHEMA main TO r', @grantor);
-refused('a column privilege beside a new owner', 'GRANT ALL ON SCHEMA main TO r', reverse @grantor);
 refused('default privileges', 'ALTER DEFAULT PRIVILEGES IN SCHEMA main GRANT SELECT ON TABLES TO r',
 	'ALTER DEFAULT PRIVILEGES IN SCHEMA main, tenant REVOKE SELECT ON TABLES FROM r',
 	'ALTER DEFAULT PRIVILEGES IN SCHEMA tenant GRANT SELECT ON TABLES TO r');
@@ -144,6 +141,21 @@ refused('default privileges', 'ALTER DEFAULT PRIVILEGES IN SCHEMA main GRANT SEL
 if ($version < 160_000)
 {
 	refused($_, 'GRANT crew TO r', $_, 'REVOKE crew FROM r') foreach 'GRANT crew TO r, s', 'ALTER GROUP crew ADD USER r';
+}
+
+# ---- the grantor of a column privilege is the table's owner
+
+foreach my $pair ([ 'ALTER TABLE bill OWNER TO r', 'bill' ], [ 'REASSIGN OWNED BY s TO r', 'ALL TABLES IN SCHEMA main' ])
+{
+	my @statements = ($pair->[0], "GRANT SELECT (v) ON $pair->[1] TO PUBLIC");
+	foreach my $order (\@statements, [ reverse @statements ])
+	{
+		reset_schemas('GRANT ALL ON SCHEMA main TO r, s; ALTER TABLE bill OWNER TO s');
+		run($migration, "BEGIN; $order->[0]");
+		is(wait_behind($other, $order->[1], $migration), '00000 I', "$order->[1] waits for $order->[0]");
+		$cluster->all_show_in('app', "SELECT attacl FROM pg_attribute WHERE attrelid = 'main.bill'::regclass AND attname = 'v'",
+			'{=r/r}', 'the new owner is the grantor on all nodes');
+	}
 }
 
 # ---- the values of existing rows
