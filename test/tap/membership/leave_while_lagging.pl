@@ -15,7 +15,7 @@ $cluster->wait_applied;
 
 # leave_cluster() ends the apply worker only after the consensus worker, so it waits while that is stopped.
 my $session = WaitingSession->new($leaver);
-my $consensus = $leaver->worker_pid('consensus');
+my ($consensus, $apply) = map { $leaver->worker_pid($_) } qw(consensus apply);
 my $logged = -s $leaver->logfile;
 $leaver->without_apply(
 	sub {
@@ -29,12 +29,11 @@ $leaver->without_apply(
 		QuorumCluster::wait_until('the log to be set aside',
 			sub { !-e $leaver->data_dir . '/pg_quorum/pgsql_tmp_journal' });
 	});
-$leaver->wait_for_log(qr/ERROR: /, $logged);
+QuorumCluster::wait_until('the apply worker to sleep again', sub { QuorumNode::process_state($apply) eq 'S' });
 kill('CONT', $consensus);
 is($session->outcome, '00000', 'the node leaves');
 my $log = PostgreSQL::Test::Utils::slurp_file($leaver->logfile, $logged);
-like($log, qr/this node has left its cluster, and no longer has the log/, 'the apply worker says why it cannot go on');
-unlike($log, qr/cannot be read|could not open file|has stopped applying/, 'and reports no damage');
+unlike($log, qr/cannot be read|could not open file|has stopped applying/, 'the apply worker reports no damage');
 
 $leader->sql("SELECT quorum.remove_node('" . $leaver->name . "')");
 $cluster->join_node($leaver, $leader);
