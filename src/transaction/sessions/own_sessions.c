@@ -15,13 +15,13 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_init_privs.h"
-#include "commands/dbcommands.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "replication/walsender.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
+#include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -52,6 +52,18 @@ is_peer(Oid role)
 
 /* ---- the limits of a database ---- */
 
+/* The index cannot be opened yet if the relcache init file is missing, as after a start or an autovacuum. */
+static Oid
+database_of_login(const char *name)
+{
+	ScanKeyData key;
+	List	   *rows;
+
+	ScanKeyInit(&key, Anum_pg_database_datname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(name));
+	rows = catalog_scan(DatabaseRelationId, criticalSharedRelcachesBuilt ? DatabaseNameIndexId : InvalidOid, NULL, 1, &key);
+	return rows != NIL ? ((Form_pg_database) GETSTRUCT((HeapTuple) linitial(rows)))->oid : InvalidOid;
+}
+
 /*
  * A background worker can ask to be let into a closed database.  A client such as pg_dump cannot, and the
  * server has no hook there.  But it reads both limits from the catalog cache, so they are lifted in this
@@ -60,7 +72,7 @@ is_peer(Oid role)
 static void
 lift_limits(const char *database)
 {
-	HeapTuple	row = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(get_database_oid(database, true)));
+	HeapTuple	row = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(database_of_login(database)));
 	Form_pg_database form;
 
 	if (row == NULL)
@@ -103,10 +115,8 @@ own_sessions_note_login(const Port *port, int status)
 	if (!is_own_session)
 		return;
 	database_settings_expect();
-
-	/* The index of pg_database is not available to the first login after a start of the server. */
 	if (begins_with(port->application_name, INTERNAL_APPLICATION_PREFIX) && !am_walsender &&
-		criticalSharedRelcachesBuilt && is_peer(get_role_oid(port->user_name, true)))
+		is_peer(get_role_oid(port->user_name, true)))
 		lift_limits(port->database_name);
 }
 

@@ -185,6 +185,10 @@ sub enter
 	return $error;
 }
 is(enter('late', 'quorum_link', 'pg_quorum test'), '', "the peer role's own sessions get in");
+
+# The server removes this file whenever it changes the pg_class row of a catalog, as autovacuum does.
+unlink($leader->data_dir . '/global/pg_internal.init');
+is(enter('late', 'quorum_link', 'pg_quorum test'), '', 'also before the indexes of shared catalogs are cached');
 like(enter(@$_), qr/not currently accepting connections/, "but not @$_")
   foreach [ 'late', 'newcomer', 'pg_quorum test' ], [ 'late', 'quorum_link', 'other' ], [ 'template0', 'quorum_link', 'pg_quorum test' ];
 like(enter('late', 'quorum_link', 'pg_quorum test', 'TABLE pg_authid'), qr/permission denied/, 'they read only what was public');
