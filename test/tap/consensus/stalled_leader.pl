@@ -26,7 +26,8 @@ $session->send('INSERT INTO t VALUES (1)');
 $leader = $cluster->wait_for_leader(not => $sick, timeout => 120);
 ok($leader->query('INSERT INTO t VALUES (2)')->{ok}, 'writes resume while the journal of the old leader hangs');
 like(StallingDisk::await_problem($leader, $sick), qr/journal/, 'that node says why');
-QuorumCluster::wait_until('the old leader to step back', sub { $sick->sql('SELECT quorum.is_writer()') eq 'f' });
+QuorumCluster::wait_until('the old leader to step back', sub { $sick->sql('SELECT quorum.is_writer()') eq 'f' })
+  if $cluster->is_whole_server;    # otherwise every node is a writer
 StallingDisk::cure($sick);
 my $is_committed = $session->outcome eq '00000';
 $session->finish;

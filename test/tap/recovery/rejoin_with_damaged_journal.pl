@@ -41,7 +41,8 @@ foreach my $damage (sort keys %damages)
 	like($node->query(q{SELECT quorum.set_server_setting('work_mem', '5MB')}, timeout => 90)->{stderr},
 		qr/55000: this node has not started its part/, "$damage: an unknown log format is not blamed on an older member");
 	like($node->query('SELECT quorum.leave_cluster()')->{sqlstate}, qr/^(55000|25006)$/, "$damage: leaving needs force");
-	is($node->sql('SHOW in_hot_standby'), 'on', "$damage: the node looks like a standby");
+	is($node->sql('SHOW in_hot_standby'), QuorumCluster::default_setup() eq 'server' ? 'on' : 'off',
+		"$damage: the node looks like a standby in single-primary mode only");
 
 	my $call = $node->query(sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')},
 		$name, $node->peer_conninfo, $other->peer_conninfo(user => 'quorum_operator')), timeout => 120);
