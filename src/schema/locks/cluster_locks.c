@@ -158,7 +158,7 @@ try_lock_on_later(const MemberState *member, const char *tables, int64 *waited_m
 {
 	MemoryContext context = CurrentMemoryContext;
 	volatile bool is_last = LockTimeout > 0 && LockTimeout - *waited_ms <= LATER_NODE_WAIT_MS;
-	int			timeout_ms = is_last ? (int) Max(LockTimeout - *waited_ms, 1) : LATER_NODE_WAIT_MS;
+	volatile int timeout_ms = is_last ? (int) Max(LockTimeout - *waited_ms, 1) : LATER_NODE_WAIT_MS;
 	volatile bool is_busy = false;
 
 	PG_TRY();
