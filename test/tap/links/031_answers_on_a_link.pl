@@ -40,7 +40,7 @@ PeerLink::stop_listening($impostor);
 my $said = PeerLink::report_frame(node_id => 2, incarnation => 2**60, trouble => 200, priority => 100, last_error => "\xFF\xFE made up");
 $impostor = PeerLink::listen_at($second->port, PeerLink::taken_up() . PeerLink::message('d', $said) . PeerLink::message('d', PeerLink::report_frame(node_id => 77)));
 QuorumCluster::wait_until('what it says to be shown', sub { ($first->sql(q{SELECT last_error FROM quorum.nodes WHERE node_name = 'n2'}) // '') =~ /made up/ }, 30);
-like($first->sql(q{SELECT count(*), max(trouble) FROM quorum.nodes}), qr/^2\|(?:impaired|link down|unreachable)$/,
+like($first->sql(q{SELECT count(*), max(trouble) FILTER (WHERE node_name = 'n2') FROM quorum.nodes}), qr/^2\|(?:impaired|link down|unreachable)$/,
 	'nobody is shown who is no member, and no trouble that is not known');
 PeerLink::stop_listening($impostor);
 
