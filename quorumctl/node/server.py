@@ -268,6 +268,10 @@ class Server:
         except Failure as failure:
             raise self.failure(str(failure)) from None
 
+        # From version 18 on, pg_ctl reports success if a cleanly stopped standby fails to start.
+        if action != "stop" and not self.is_running():
+            raise self.failure("the server did not start")
+
     def failure(self, message: str) -> Failure:
         """With the end of the server's log."""
         return Failure("\n".join([message, *last_lines(self._log)]), f'See "{self._log}".')

@@ -1,4 +1,4 @@
-# Tier: extra
+# Tier: extra; also pg18
 # A refused join leaves the server as it was, whether the refusal comes before the first step or after the last.
 use strict;
 use warnings;
