@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 use lib 'test/lib';
+use ClusterSlots;
 use Machine;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -16,6 +17,9 @@ my $ODD = q{application_name=marker 'a" \b};
 
 # These are valid only in LATIN1 and UTF8, in which they are created.
 my ($LATIN_DATABASE, $JAPANESE_ROLE) = ("m\xfcnchen", "\xe5\x96\xb6\xe6\xa5\xad");
+
+# PostgreSQL 19 lacks the one encoding that cannot be converted to UTF8.
+my $RARE_ENCODING = QuorumCluster::server_version() < 19 ? 'MULE_INTERNAL' : 'LATIN1';
 
 # For each setting, the owner's value and the one that the sessions of this test use.
 my %SETTINGS = (
@@ -157,11 +161,11 @@ $n1->run_or_die(qw(pg_ctl -s -w restart -D), $n1->{data}, '-l', $n1->{log});
 $n1->sql('CREATE ROLE tenant LOGIN CREATEDB; ALTER DATABASE app OWNER TO tenant');
 as_admin($n1, 'app', qq{CREATE ROLE "$JAPANESE_ROLE" LOGIN IN ROLE tenant});
 as_tenant($n1, 'app', map { "CREATE DATABASE $_ TEMPLATE template0" } identifier($ODD) . q{ ENCODING 'EUC_JP'}, q{latin ENCODING 'LATIN1'});
-as_tenant($n1, 'latin', qq{CREATE DATABASE "$LATIN_DATABASE" ENCODING 'MULE_INTERNAL' TEMPLATE template0});
+as_tenant($n1, 'latin', qq{CREATE DATABASE "$LATIN_DATABASE" ENCODING '$RARE_ENCODING' TEMPLATE template0});
 
 # Each of these values is valid where it is set, but not in the database that gets it.
 as_tenant($n1, 'app', 'ALTER DATABASE ' . identifier($ODD) . q{ SET client_encoding = 'WIN1252'});
-as_tenant($n1, 'latin', q{ALTER DATABASE app SET client_encoding = 'MULE_INTERNAL'});
+as_tenant($n1, 'latin', "ALTER DATABASE app SET client_encoding = '$RARE_ENCODING'");
 as_tenant($n1, 'latin', "ALTER DATABASE app SET temp_tablespaces = 'caf\xe9'");
 as_tenant($n1, 'app', q{BEGIN ISOLATION LEVEL SERIALIZABLE; ALTER DATABASE latin SET transaction_isolation = 'serializable'; COMMIT});
 my @databases = ('app', $ODD);
@@ -214,11 +218,16 @@ foreach my $database (@databases)
 	  'TABLE quorum.unreplicated_objects', q{SELECT quorum.keep_rows_local('new_plain')}, q{SELECT quorum.replicate_rows('new_plain')};
 }
 as_admin($n1, 'app', q{SELECT quorum.try_lock('a', '1s'), quorum.send('q', '1'), quorum.set('k', '1')});
-as_admin($n1, 'app', q{SELECT pg_create_logical_replication_slot('changes', 'test_decoding')},
+as_admin($n1, 'app',
 	"CREATE SUBSCRIPTION idle CONNECTION 'host=$n1->{home} port=1' PUBLICATION p WITH (connect = false, slot_name = NONE)");
-QuorumCluster::wait_until('the slot to reach n2', sub { as_admin($n2, 'app',
-	q{SELECT bool_or(slot_name = 'changes') FROM quorum.slots}) eq 't' });
-as_admin($n1, 'app', 'DROP SUBSCRIPTION idle', q{SELECT pg_drop_replication_slot('changes')});
+if (ClusterSlots::are_supported())
+{
+	as_admin($n1, 'app', q{SELECT pg_create_logical_replication_slot('changes', 'test_decoding')});
+	QuorumCluster::wait_until('the slot to reach n2', sub { as_admin($n2, 'app',
+		q{SELECT bool_or(slot_name = 'changes') FROM quorum.slots}) eq 't' });
+	as_admin($n1, 'app', q{SELECT pg_drop_replication_slot('changes')});
+}
+as_admin($n1, 'app', 'DROP SUBSCRIPTION idle');
 
 # A repair needs a quarantined table, so a value changes on the disk of n2.
 as_tenant($n1, $ODD, q{UPDATE old_plain SET v = x'51515151'::int WHERE id = 4});
