@@ -213,7 +213,7 @@ assert_equal('after the cause of the error has gone');
 write_in('late', 'CREATE TABLE doomed (n int)');
 $cluster->wait_applied;
 in($replica, 'late', "$local CREATE VIEW in_the_way AS TABLE doomed; SET session_replication_role = replica;"
-	. q{UPDATE pg_attribute SET attnotnull = true WHERE attrelid = 'doomed'::regclass AND attname = 'n'});
+	. q{UPDATE pg_attribute SET atttypid = 'oid'::regtype WHERE attrelid = 'doomed'::regclass AND attname = 'n'});
 start_resync(\$errors)->finish;
 like($errors, qr/database "late".*would drop local objects: .*in_the_way/, 'quorum.resync() is refused');
 is(in($replica, 'late', q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM in_the_way}), 0, 'and the node still serves');
