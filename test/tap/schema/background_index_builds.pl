@@ -66,10 +66,12 @@ sub forget_transaction
 	return;
 }
 
+# Not just any lock wait: a build can first wait for autovacuum, before its index exists.
 sub wait_for_held_up_build
 {
-	my ($who) = @_;
-	QuorumCluster::wait_until('the build to wait', sub { $follower->sql("SELECT count(*) FROM pg_stat_activity WHERE $who AND wait_event_type = 'Lock'") == 1 });
+	my ($who, $node) = @_;
+	my $query = "SELECT count(*) FROM pg_stat_activity WHERE $who AND " . $reader->backend_pid . ' = ANY (pg_blocking_pids(pid))';
+	QuorumCluster::wait_until('the build to wait', sub { ($node // $follower)->sql($query) == 1 });
 	return;
 }
 sub building { return q{backend_type = 'quorum index builder' AND query LIKE '%.} . $_[0] . q{'}; }
@@ -134,7 +136,7 @@ foreach my $renewal ('ALTER TABLE large ALTER v TYPE int', 'VACUUM FULL large', 
 	$cluster->wait_applied;
 	forget_transaction();
 	$keeper->send('REINDEX INDEX CONCURRENTLY in_between');
-	QuorumCluster::wait_until('the attempt to wait', sub { $node->sql('SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $keeper->backend_pid) eq 'Lock' });
+	wait_for_held_up_build('pid = ' . $keeper->backend_pid, $node);
 	$node->sql('SELECT pg_cancel_backend(' . $keeper->backend_pid . ')');
 	is($keeper->outcome, '57014', 'an attempt is cancelled');
 	$reader->run('ROLLBACK');
@@ -152,7 +154,7 @@ $reader = WaitingSession->new($leader);
 $keeper = WaitingSession->new($leader);
 forget_transaction();
 $keeper->send('CREATE INDEX CONCURRENTLY only_here ON large (v)');
-QuorumCluster::wait_until('the attempt to wait', sub { $leader->sql('SELECT wait_event_type FROM pg_stat_activity WHERE pid = ' . $keeper->backend_pid) eq 'Lock' });
+wait_for_held_up_build('pid = ' . $keeper->backend_pid, $leader);
 $leader->sql('SELECT pg_cancel_backend(' . $keeper->backend_pid . ')');
 is($keeper->outcome, '57014', 'an attempt is cancelled');
 $reader->run('ROLLBACK');

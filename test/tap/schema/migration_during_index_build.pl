@@ -18,7 +18,7 @@ $leader->sql(q{CREATE TABLE other (id int); CREATE TABLE t (id int PRIMARY KEY, 
 	INSERT INTO t SELECT i, i, repeat('x', 500) FROM generate_series(1, 1200) AS i});
 $cluster->replicate_database;
 
-my $waiting_builder = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum index builder' AND wait_event_type = 'Lock'};
+my $waiting_builder = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum index builder' AND wait_event = 'virtualxid'};
 
 foreach my $mode ($cluster->write_modes)
 {
