@@ -333,20 +333,24 @@ sub without_apply
 	return;
 }
 
-# $node->stop_walwriter, until the node is killed.  It is stopped where it rests: in the middle of a write it would hold a lock that all others need.
-sub stop_walwriter
+# $node->stop_at_rest($pid): stops a background process while it waits for work.  Elsewhere it could hold a lock that others need.
+sub stop_at_rest
 {
-	my ($self) = @_;
-	my $pid = $self->process_pid(qr/walwriter/);
-	QuorumCluster::wait_until('the WAL writer of ' . $self->name . ' to rest', sub {
+	my ($self, $pid) = @_;
+	my $rests = "SELECT wait_event_type IN ('Activity', 'Extension') AND backend_xmin IS NULL AND xact_start IS NULL FROM pg_stat_activity WHERE pid = $pid";
+	QuorumCluster::wait_until("process $pid of " . $self->name . ' to rest', sub {
+		return 0 unless $self->sql($rests) eq 't';
 		kill('STOP', $pid);
 		QuorumCluster::wait_until('it to stand still', sub { (process_state($pid) // '') eq 'T' });
-		return 1 if $self->sql(q{SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'walwriter'}) eq 'WalWriterMain';
+		return 1 if $self->query($rests, timeout => 5)->{rows} eq 't';
 		kill('CONT', $pid);
 		return 0;
 	});
 	return;
 }
+
+# $node->stop_walwriter, until the node is killed.
+sub stop_walwriter { my ($self) = @_; return $self->stop_at_rest($self->process_pid(qr/walwriter/)); }
 
 sub is_running { my ($self) = @_; return defined $self->{_pid}; }
 

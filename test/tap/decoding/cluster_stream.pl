@@ -238,14 +238,7 @@ insert();
 
 # The worker is stopped where it holds no lock.
 my $worker = $n2->worker_pid('slots');
-QuorumCluster::wait_until('the slots worker to rest', sub {
-	kill('CONT', $worker);
-	my $rests = "SELECT wait_event_type IS NOT NULL AND backend_xmin IS NULL AND xact_start IS NULL FROM pg_stat_activity WHERE pid = $worker";
-	return 0 unless $n2->sql($rests) eq 't';
-	kill('STOP', $worker);
-	QuorumCluster::wait_until('it to stop', sub { QuorumNode::process_state($worker) eq 'T' });
-	return $n2->query($rests, timeout => 5)->{rows} eq 't';
-});
+$n2->stop_at_rest($worker);
 $n1->sql(q{SELECT pg_drop_replication_slot('again')});
 wait_for_servers($n1, 'again');
 like(refusal(reader($n2), 'again'), qr/^42704 .*about to drop its copy/, 'the copy of a dropped slot is not streamed');

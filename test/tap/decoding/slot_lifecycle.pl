@@ -74,7 +74,7 @@ ok(wait_for_result($third, slot_names(), 'created feed pg_quorum_anchor'), 'a no
 wait_for_servers($leader, 'created', members());
 
 my $worker = $third->worker_pid('slots');
-kill('STOP', $worker);
+$third->stop_at_rest($worker);
 $third->sql(q{SELECT pg_drop_replication_slot('created')});
 my $token = $third->sql(q{SELECT quorum.try_lock('job', '1 s')}, timeout => 60);
 ok($token && wait_for_result($third, q{SELECT quorum.try_lock('job', '1 s') IS NOT NULL}, 't'),
@@ -124,7 +124,7 @@ $third->wait_for_log(qr/ignoring invalid file.*retains WAL for cluster slots/s);
 check_serves_again($third, 'after its state file was damaged');
 
 $worker = $third->worker_pid('slots');
-kill('STOP', $worker);
+$third->stop_at_rest($worker);
 $third->sql('CHECKPOINT') if $third->query(q{SELECT pg_replication_slot_advance('pg_quorum_anchor', pg_current_wal_lsn())})->{ok};
 kill('CONT', $worker);
 check_serves_again($third, 'after a user advanced the anchor');

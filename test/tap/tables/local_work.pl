@@ -64,16 +64,9 @@ my $written = 0;
 sub fall_behind
 {
 	$cluster->wait_applied($node);
-	my $pid = $node->worker_pid('apply');
 
 	# Stopped inside a transaction, the worker would block CREATE INDEX CONCURRENTLY.
-	QuorumCluster::wait_until('the apply worker to stop while it is idle', sub {
-		kill('STOP', $pid);
-		QuorumCluster::wait_until('it to stop', sub { slurp_file("/proc/$pid/stat") =~ /\) T / });
-		return 1 if $node->sql("SELECT count(*) FROM pg_locks WHERE pid = $pid AND locktype = 'virtualxid'") == 0;
-		kill('CONT', $pid);
-		return 0;
-	});
+	$node->stop_at_rest($node->worker_pid('apply'));
 	$written++;
 	$leader->sql("UPDATE marked SET n = $written WHERE id = 1; INSERT INTO marked VALUES (100 + $written, 0)");
 	return;
