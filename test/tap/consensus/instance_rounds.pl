@@ -1,6 +1,8 @@
 # Tier: soak
 # Entries of several databases in one log: rows, DDL and streamed transactions reach all nodes, each exactly once, also
 # through crashes.  Workers that are missing or terminated only delay them, and an entry that fails stops the node.
+#
+# CRASHES: how often a node is killed under load.
 use strict;
 use warnings;
 use lib 'test/lib';
@@ -220,7 +222,7 @@ sub let_clients_work
 	return wait_until('commits', sub { ($cluster->wait_for_leader->status('chosen_index') // 0) > $from + 200 }, 120);
 }
 
-foreach my $round (1 .. QuorumCluster::rounds(4, 12))
+foreach my $round (1 .. ($ENV{CRASHES} || 6))
 {
 	let_clients_work();
 	my $victim = $round % 2 ? $cluster->wait_for_leader : ($cluster->followers)[0];

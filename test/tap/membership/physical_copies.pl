@@ -3,7 +3,7 @@
 # pg_basebackup and by pgBackRest, join from the log alone.  So does a database with many tables, in
 # seconds.  And the log is held for logical copies, which writes would otherwise outrun.
 #
-# ROUNDS: how often a node is rebuilt.  TABLES: of the large database.
+# REBUILDS: how often a node is rebuilt.  TABLES: of the large database.
 use strict;
 use warnings;
 use FindBin;
@@ -14,7 +14,7 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes 'time';
 
-my $rounds = $ENV{ROUNDS} || 6;
+my $rounds = $ENV{REBUILDS} || 6;
 my $tables = $ENV{TABLES} || 5000;
 my $folder = PostgreSQL::Test::Utils::tempdir;
 my $short_log = q{
