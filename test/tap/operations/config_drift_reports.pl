@@ -68,6 +68,7 @@ $n3->append_conf('postgresql.conf', "app.key = 'Secret'\n" . q{search_path = '"$
 $n2->append_conf('postgresql.conf', "app.key = 'secret'\nbytea_output = escape\nenable_seqscan = off");
 
 my $ldap = 'host all staff 198.51.100.0/24 ldap ldapserver=ldap.invalid ldapbasedn="dc=a" ldapbinddn="cn=a" ldapbindpasswd=secret';
+$ldap = 'host all staff 198.51.100.0/24 ident map=secret' unless check_pg_config('#define USE_LDAP 1');
 my @exception = ('host all guest 203.0.113.9/32 reject', 'host all guest 203.0.113.0/24 scram-sha-256');
 my @rules = ('host shop,wiki app,web 192.0.2.0/24 scram-sha-256', 'host all backup all scram-sha-256',
 	'host all report office.invalid md5');
