@@ -12,6 +12,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time usleep);
+use WaitingSession;
 
 my $megabytes = $ENV{MEGABYTES} || 200;
 my $kills = $ENV{KILLS} // 10;
@@ -78,8 +79,12 @@ sub is_whole
 	return $is_voter eq 't' && ($joiner->status('applied_index') // 0) > $leader->status('chosen_index') - 1000;
 }
 
-$joiner->query("SET statement_timeout = '1s'; SELECT quorum.join_cluster('n4', '" . $joiner->peer_conninfo . "', via => '"
-	  . $leader->peer_conninfo(user => 'quorum_operator') . "')");
+# Once the copy has begun, the join goes on without its caller.
+my $caller = WaitingSession->new($joiner);
+$caller->send("SELECT quorum.join_cluster('n4', '" . $joiner->peer_conninfo . "', via => '" . $leader->peer_conninfo(user => 'quorum_operator') . "')");
+QuorumCluster::wait_until('the copy to begin', sub { my @now = progress(); return @now > 0; }, 120, sub { $caller->is_done; $caller->error });
+$joiner->sql('SELECT pg_cancel_backend(' . $caller->backend_pid . ')');
+$caller->finish;
 my (%seen, @done);
 my $killed = 0;
 while ($killed < $kills)
