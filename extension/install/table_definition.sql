@@ -58,6 +58,7 @@ COMMENT ON FUNCTION quorum.table_shape(regclass) IS
  *   owner.  So the owner is set before any index is built, and CHECK constraints are part of CREATE
  *   TABLE, which evaluates nothing.  Later releases parse it (src/tables/table_definition.c).
  * - A NOT VALID constraint is added afterwards, because CREATE TABLE would mark it valid.
+ * - NOT NULL has a name from PostgreSQL 18 on.  Older servers accept one, and ignore it.
  * - An interleaved sequence (is_share) is described as it was before it was interleaved.
  * - The table of an ordinary role is never given to a superuser of the same name.
  */
@@ -93,7 +94,7 @@ AS $$
 		WHERE d.classid = 'pg_class'::regclass AND d.refclassid = 'pg_class'::regclass
 		  AND d.refobjid = relation AND d.deptype IN ('a', 'i')
 	), unvalidated AS (
-		SELECT conname, contype, conkey, pg_get_constraintdef(oid) AS definition
+		SELECT conname, pg_get_constraintdef(oid) AS definition
 		FROM pg_constraint
 		WHERE conrelid = relation AND contype IN ('c', 'n') AND NOT convalidated
 	), column_line AS (
@@ -111,12 +112,13 @@ AS $$
 					   THEN format(' GENERATED %s AS IDENTITY (SEQUENCE NAME %s %s)',
 								   CASE a.attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, s.name, s.options)
 					   ELSE '' END
-			   || CASE WHEN a.attnotnull AND u.conname IS NULL THEN ' NOT NULL' ELSE '' END AS line
+			   || CASE WHEN NOT a.attnotnull OR NOT k.convalidated THEN ''
+					   ELSE concat(' CONSTRAINT ' || quote_ident(k.conname), ' NOT NULL') END AS line
 		FROM pg_attribute a
 			 JOIN pg_type t ON t.oid = a.atttypid
 			 LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
 			 LEFT JOIN owned_sequence s ON s.attnum = a.attnum AND a.attidentity <> ''
-			 LEFT JOIN unvalidated u ON u.contype = 'n' AND u.conkey = ARRAY[a.attnum]
+			 LEFT JOIN pg_constraint k ON k.conrelid = relation AND k.contype = 'n' AND k.conkey = ARRAY[a.attnum]
 		WHERE a.attrelid = relation AND a.attnum > 0 AND NOT a.attisdropped
 	), policy AS (
 		SELECT p.*, (SELECT string_agg(CASE WHEN r.oid = 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(r.oid)) END, ', ')

@@ -36,6 +36,7 @@
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/defined_table.h"
+#include "tables/not_null_names.h"
 #include "tables/table_definition.h"
 
 #define ASIDE_SCHEMA "quorum_shape_of_existing_table"	/* exists only within a subtransaction that is rolled back */
@@ -268,6 +269,9 @@ defined_table_align_names(Oid relid, const char *definition)
 
 	/* One part may have the name that another is to get, so all take an interim name first. */
 	for (int pass = 0; pass < 2; pass++)
+	{
+		if (pass == 1)
+			not_null_names_take(relid, table_definition_not_null_names(definition));
 		for (uint64 i = 0; i < renames.row_count; i++)
 		{
 			const char *key = sql_text(&renames, i, pass);
@@ -275,4 +279,5 @@ defined_table_align_names(Oid relid, const char *definition)
 
 			rename_part(relid, key, pass == 0 ? key + 1 : interim, pass == 0 ? interim : key + 1);
 		}
+	}
 }

@@ -22,6 +22,7 @@
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/apply_internal.h"
+#include "tables/not_null_names.h"
 #include "tables/table_conform.h"
 #include "tables/table_definition.h"
 #include "tables/table_dependents.h"
@@ -203,6 +204,7 @@ alter_table(void *argument)
 	if (key_name != NULL && conform->wanted_key_name != NULL && strcmp(key_name, conform->wanted_key_name) != 0)
 		run_sql(psprintf("ALTER TABLE %s RENAME CONSTRAINT %s TO %s", qualified_name_of(conform->relid),
 						 quote_identifier(key_name), quote_identifier(conform->wanted_key_name)));
+	not_null_names_take(conform->relid, table_definition_not_null_names(conform->definition));
 	if (restore_keys != NULL)
 		run_sql(restore_keys);
 }

@@ -610,3 +610,42 @@ table_definition_part_names(const char *definition)
 	}
 	return names;
 }
+
+static List *
+add_not_null_name(List *names, char *column, const Constraint *constraint)
+{
+	if (constraint->contype != CONSTR_NOTNULL || constraint->conname == NULL)
+		return names;
+	return lappend(lappend(names, column), constraint->conname);
+}
+
+List *
+table_definition_not_null_names(const char *definition)
+{
+	List	   *statements = NIL;
+	List	   *names = NIL;
+	ListCell   *statement;
+	ListCell   *cell;
+	ListCell   *constraint;
+
+	add_statements(&statements, definition, false);
+	foreach(statement, statements)
+	{
+		Node	   *node = ((Statement *) lfirst(statement))->node;
+
+		foreach(cell, IsA(node, CreateStmt) ? ((CreateStmt *) node)->tableElts : NIL)
+			foreach(constraint, IsA(lfirst(cell), ColumnDef) ? ((ColumnDef *) lfirst(cell))->constraints : NIL)
+				names = add_not_null_name(names, ((ColumnDef *) lfirst(cell))->colname, lfirst(constraint));
+
+		/* One that is NOT VALID has a statement of its own. */
+		foreach(cell, IsA(node, AlterTableStmt) ? ((AlterTableStmt *) node)->cmds : NIL)
+		{
+			const AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+			const Constraint *added = (Constraint *) command->def;
+
+			if (command->subtype == AT_AddConstraint && added->keys != NIL)
+				names = add_not_null_name(names, strVal(linitial(added->keys)), added);
+		}
+	}
+	return names;
+}

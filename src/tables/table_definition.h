@@ -31,6 +31,9 @@ extern char *table_definition_owner(const char *definition);
 /* The names (char *) of the indexes and sequences that the definition creates. */
 extern List *table_definition_part_names(const char *definition);
 
+/* The names that it gives to NOT NULL constraints, as a list of not_null_names.h. */
+extern List *table_definition_not_null_names(const char *definition);
+
 /* Leaves a table and its sequences to their owner.  Returns false if no other role had privileges. */
 extern bool table_revoke_privileges(const RangeVar *table);
 

@@ -143,7 +143,7 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(ExplainStmt, .only_if = creates_by_query,
 			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
 	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation),
-			   .constants = CONSTANTS_DEFAULTS | CONSTANTS_INDEXES,
+			   .constants = CONSTANTS_DEFAULTS | CONSTANTS_INDEXES | CONSTANTS_NOT_NULLS,
 			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
 			   .before = {ddl_note_new_owners, ddl_rows_before, obsolete_indexes_before},
 			   .targets = {ddl_target_relation},
