@@ -159,10 +159,13 @@ foreach my $n (1 .. 3)
 in($leader, $_, large_insert(-5)) foreach qw(a b);
 $cluster->assert_same_databases('one worker slot serves all databases');
 
-# A streaming worker may have had the slot last.  A small transaction needs a database worker.
-in($leader, 'b', 'INSERT INTO event VALUES (-4, 4)');
-$cluster->wait_applied;
-is(join(' ', grep { worker_of($follower, $_) } qw(a b)), 'b', 'with one worker at a time');
+# A small transaction needs a database worker.  As soon as that is idle, periodic work may take its slot.
+my $served;
+wait_until('a database worker to keep the slot', sub {
+	in($leader, 'b', 'INSERT INTO event VALUES (-4, 4)');
+	$cluster->wait_applied;
+	return $served = join(' ', grep { worker_of($follower, $_) } qw(a b)) });
+is($served, 'b', 'with one worker at a time');
 
 # A database worker would leave by itself only after a minute.
 $cluster->switch_over($follower);
