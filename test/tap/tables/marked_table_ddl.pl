@@ -185,13 +185,22 @@ $n3->sql(q{CREATE TABLE model (n int DEFAULT 2);
 
 # A node that was down stops, and the same remedy works there.
 $n3->stop;
+$n3->append_conf('postgresql.conf', 'quorum.lock_grace_period = 1min');
 migrate($n1, 'ALTER TABLE legacy ALTER n TYPE bigint');
 $n3->start;
 QuorumCluster::wait_until('n3 to report the names', sub { ($n3->status('last_error') // '') =~ /\+positive.*\+other/ });
-$n3->sql(q{SET quorum.ddl = 'local'; SET quorum.read_consistency = 'local';
-	ALTER TABLE legacy RENAME CONSTRAINT other TO positive});
+my $remedy = WireClient->new($n3);
+$remedy->query(q{SET quorum.ddl = 'local'; SET quorum.read_consistency = 'local'; BEGIN; SELECT FROM legacy});
+$n3->reload;
+QuorumCluster::wait_until('apply to try again',
+	sub { $n3->sql(q{SELECT count(*) FROM pg_locks WHERE locktype = 'relation' AND NOT granted}) > 0 });
+is($remedy->query('ALTER TABLE legacy RENAME CONSTRAINT other TO positive; COMMIT'), '00000 I',
+	'the rename does not deadlock with apply');
+$n3->append_conf('postgresql.conf', 'quorum.lock_grace_period = 200ms');
+$n3->reload;
 all_show(q{SELECT pg_typeof(n) FROM legacy LIMIT 1}, 'bigint', 'the node resumes after the rename');
 migrate($n1, 'ALTER TABLE legacy ALTER n TYPE numeric');
+$cluster->wait_applied;
 is($n1->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'leftover'::regclass}), 'f',
 	'a rewrite leaves an invalid unique index invalid');
 $_->sql(q{SET quorum.ddl = 'local'; ALTER INDEX legacy_pkey RENAME TO other_key}) foreach $n2, $n3;
