@@ -52,7 +52,7 @@ doom_message_describe(const AbortMark *doomed, char detail[ABORT_DETAIL_LENGTH])
 	char		lock[ABORT_MARK_KEY_LENGTH + NAMEDATALEN + 30];
 
 	describe_lock(doomed, lock, sizeof(lock));
-	if (doomed->log_index == 0)
+	if (doomed->log_index == 0 || doomed->node_name[0] == '\0')
 		snprintf(detail, ABORT_DETAIL_LENGTH, "The transaction held a lock that another node's transaction needs%s. It was not committed.", lock);
 	else
 		snprintf(detail, ABORT_DETAIL_LENGTH, "The transaction held a lock that log index %llu, of node \"%s\", needs%s. It was not committed.",
