@@ -61,7 +61,7 @@ my $unbuilt = q{SELECT count(*) FROM pg_index WHERE NOT indisvalid AND indexreli
 
 sub forget_transaction
 {
-	QuorumCluster::wait_until('earlier ones to be built', sub { $follower->sql($unbuilt) == 0 });
+	QuorumCluster::wait_until('earlier ones to be built', sub { on_each($unbuilt) eq '0 0 0' });
 	$reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM other');
 	return;
 }
