@@ -110,7 +110,8 @@ SELECT * FROM fresh ORDER BY id;
 CREATE TABLE incoming (id int PRIMARY KEY, label text);
 SELECT quorum.table_shape('incoming') AS shape, quorum.table_definition('incoming') AS definition \gset
 \echo :shape
-\echo :definition
+SELECT replace(:'definition', ' CONSTRAINT incoming_id_not_null', '') AS in_all_versions \gset
+\echo :in_all_versions
 SELECT quorum.check_replicate('public', 'incoming', :'shape', :'definition') IS NULL AS an_empty_one_of_that_shape_is_taken;
 INSERT INTO incoming VALUES (1);
 SELECT quorum.check_replicate('public', 'incoming', :'shape', :'definition');
