@@ -132,7 +132,7 @@ SUBJECTS = {
         CREATE TABLE bill (id int PRIMARY KEY, n int, v text);
         INSERT INTO bill SELECT g, g FROM generate_series(0, 9) g;
         CREATE FUNCTION rate(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 % 1000 + 7';""", """
-        DROP TABLE IF EXISTS aux.bill, spare.bill; DROP FUNCTION IF EXISTS rate(int), aux.rate, spare.rate;"""),
+        DROP TABLE IF EXISTS aux.bill, spare.bill; DROP FUNCTION IF EXISTS rate(int), aux.rate, spare.rate CASCADE;"""),
     'hstore': Subject('', '', 'DROP EXTENSION IF EXISTS hstore CASCADE;'),
 }
 
