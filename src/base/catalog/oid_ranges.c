@@ -2,7 +2,7 @@
  * oid_ranges.c
  *	  Moves the server's OID counter; see the header.
  *
- * Process: client backends and apply workers.  Locks: OidGenLock, briefly.
+ * Process: client backends and apply workers.  Locks: OidGenLock and log_state_lock, briefly.
  */
 #include "postgres.h"
 
@@ -128,7 +128,10 @@ oid_ranges_start(void)
 	(void) GetNewObjectId();
 	(void) wal_flush_all();
 	initStringInfo(&nothing);
+	LWLockAcquire(QuorumShmem->log_state_lock, LW_EXCLUSIVE);	/* leave_cluster() moves the directory */
+	shmem_report_if_log_is_gone();
 	file_replace(MOVED_PATH, MOVED_PATH ".tmp", &nothing);
+	LWLockRelease(QuorumShmem->log_state_lock);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 }

@@ -6,7 +6,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => 'quorum.lock_grace_period = 1min');
 my $leader = $cluster->wait_for_leader;
 my ($leaver) = $cluster->followers;
 $_->sql('CREATE TABLE t (n int PRIMARY KEY)') foreach $cluster->nodes;
@@ -39,4 +39,24 @@ $leader->sql("SELECT quorum.remove_node('" . $leaver->name . "')");
 $cluster->join_node($leaver, $leader);
 $cluster->wait_applied;
 is($leaver->sql('TABLE t'), 1, 'it joins again');
+
+# The first apply worker of a new member reads the large objects, and then notes that in a file beside the log.
+my $holder = WaitingSession->new($leaver);
+$session = WaitingSession->new($leaver);
+$holder->run('BEGIN; LOCK pg_largeobject_metadata');
+unlink($leaver->data_dir . '/pg_quorum/pgsql_tmp_journal/oid_counter_moved') or die "could not remove the file: $!";
+kill('TERM', $leaver->worker_pid('apply'));
+QuorumCluster::wait_until('the next apply worker to wait', sub {
+	$apply = $leaver->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'quorum apply' AND wait_event_type = 'Lock'}) });
+$logged = -s $leaver->logfile;
+$consensus = $leaver->worker_pid('consensus');
+kill('STOP', $consensus);
+$session->send('SELECT quorum.leave_cluster(force => true)');
+QuorumCluster::wait_until('the log to be set aside', sub { !-e $leaver->data_dir . '/pg_quorum/pgsql_tmp_journal' });
+$holder->run('ROLLBACK');
+QuorumCluster::wait_until('the apply worker to end', sub { !kill(0, $apply) });
+kill('CONT', $consensus);
+is($session->outcome, '00000', 'a node leaves while its apply worker starts');
+unlike(PostgreSQL::Test::Utils::slurp_file($leaver->logfile, $logged), qr/could not create file/,
+	'and that worker reports no trouble with files');
 done_testing();
