@@ -40,6 +40,20 @@ sub assert_equal_definitions
 	return;
 }
 
+# From PostgreSQL 18 on, a marked table's definition and its DDL carry names that older servers do not store.
+sub mark_and_alter
+{
+	my ($origin, $replica, $name) = @_;
+	$origin->sql('CREATE TABLE marked (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, a int DEFAULT 2 CONSTRAINT a_is_set NOT NULL)');
+	$origin->replicate('marked');
+	$origin->sql('ALTER TABLE marked ADD b int NOT NULL DEFAULT 3; INSERT INTO marked (id) OVERRIDING SYSTEM VALUE VALUES (1)');
+	$replica->sql('SELECT quorum.wait_for(' . $origin->status('chosen_index') . ')');
+	is($replica->sql(q{SELECT marked, (SELECT count(*) FROM pg_attribute WHERE attrelid = marked.tableoid AND attnum > 0
+		AND attnotnull) FROM marked}), '(1,2,3)|3', "$name: a marked table keeps its NOT NULL columns");
+	$origin->sql('DROP TABLE marked CASCADE');
+	return;
+}
+
 # The second node gets the database from the log, or by a copy if it joins afterwards.
 sub start_cluster
 {
@@ -48,7 +62,12 @@ sub start_cluster
 	my ($first) = $cluster->nodes;
 	my $second = $cluster->add_instance("${to}_${way}_2", install_path => $install_path{$to});
 	$first->sql($database);
-	$cluster->join_node($second, $first) if $way eq 'log';
+	if ($way eq 'log')
+	{
+		$cluster->join_node($second, $first);
+		$cluster->wait_for_newest_log_format;
+		mark_and_alter($first, $second, "from $from to $to");
+	}
 	$first->sql('SELECT quorum.replicate_database()', timeout => 60);
 	$cluster->join_node($second, $first) if $way eq 'copy';
 	assert_equal_definitions($first, "$way from $from to $to");
