@@ -5,12 +5,12 @@ OlderBuild - other builds of the extension than the one that is tested, and inst
 
 =head1 SYNOPSIS
 
-  my $released = OlderBuild->released('1.0');    # or '1.1' to '1.3'; skips the test where there is none
+  my $released = OlderBuild->released('1.0');    # or '1.1' to '1.4'; skips the test where there is none
   my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension);
   $released->install($_) foreach $cluster->nodes;    # stops the node, and starts it with that build
   $released->remove($node);                          # and with the one that is tested again
 
-  my $newer = OlderBuild->new(macros => '-DLOG_FORMAT_NEWEST=7', of => qr/LOG_FORMAT_NEWEST/);
+  my $newer = OlderBuild->new(macros => '-DLOG_FORMAT_NEWEST=8', of => qr/LOG_FORMAT_NEWEST/);
   my $small = OlderBuild->new(macros => '-DCERTIFIER_TOKEN_CAPACITY=1024u');
 
 =head1 DESCRIPTION

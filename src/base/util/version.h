@@ -6,6 +6,6 @@
 #ifndef QUORUM_VERSION_H
 #define QUORUM_VERSION_H
 
-#define QUORUM_VERSION "1.4"
+#define QUORUM_VERSION "1.5"
 
 #endif							/* QUORUM_VERSION_H */

@@ -51,7 +51,7 @@ $n3->sql(q{SELECT lo_from_bytea(102, 'lost')});
 # ---- the upgrade changes nothing by itself
 
 $released->remove($_) foreach $cluster->nodes;
-wait_for_all(6);
+wait_for_all(7);
 like(complete()->{stderr}, qr/55000: the database is already replicated.*ALTER EXTENSION/s,
 	'the extension has to be updated first');
 $_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $n1, $n2;
@@ -93,7 +93,7 @@ like(complete()->{stderr}, qr/55000: cannot compare .* "n3"/, 'a node that is do
 is($n1->query('SET ROLE deployer; SELECT quorum.replicate_database(discard => true)')->{sqlstate}, '42501',
 	'the privilege on the released function does not allow discarding');
 $n3->start;
-wait_for_all(6);
+wait_for_all(7);
 
 # ---- completing
 

@@ -45,19 +45,19 @@ $release_1_0->remove($n1);
 $cluster->wait_for_leader;
 $n1->sql('ALTER EXTENSION pg_quorum UPDATE');
 $release_1_1->install($n2);
-assert_formats('6 3 2', 2, 'a node of 1.0 keeps the format at 2');
+assert_formats('7 3 2', 2, 'a node of 1.0 keeps the format at 2');
 
 $release_1_1->install($n3);
-assert_formats('6 3 3', 3, 'this build raises it to 3 for nodes of 1.1');
+assert_formats('7 3 3', 3, 'this build raises it to 3 for nodes of 1.1');
 
 $release_1_1->remove($n2);
-assert_formats('6 6 3', 3, 'a node of 1.1 keeps it at 3');
+assert_formats('7 7 3', 3, 'a node of 1.1 keeps it at 3');
 
 $release_1_1->install($n2);
-assert_formats('6 3 3', 3, 'until it is raised, a node can go back to 1.1');
+assert_formats('7 3 3', 3, 'until it is raised, a node can go back to 1.1');
 
 $release_1_1->remove($_) foreach $n2, $n3;
-assert_formats('6 6 6', 6, 'the last upgrade raises it to 6');
+assert_formats('7 7 7', 7, 'the last upgrade raises it to 7');
 
 # A leader whose extension is updated would refuse it for that reason already.
 serves_with_leader($n2);
@@ -71,7 +71,7 @@ $late->stop('immediate');
 
 $release_1_1->install($n3);
 QuorumCluster::wait_until('the downgraded node to report the format',
-	sub { ($n3->status('last_error') // '') =~ /format 6/ }, 60, sub { $n3->status('last_error') // '' });
+	sub { ($n3->status('last_error') // '') =~ /format 7/ }, 60, sub { $n3->status('last_error') // '' });
 is($n3->query('INSERT INTO load_churn VALUES (-1, 0)')->{sqlstate}, '25006',
 	'a member that goes back to 1.1 now takes no writes');
 $release_1_1->remove($n3);
