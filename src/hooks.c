@@ -67,6 +67,7 @@
 #include "schema/relations/new_table_rows.h"
 #include "schema/roles/other_databases.h"
 #include "schema/roles/peer_role_guard.h"
+#include "schema/single_tables/cascade.h"
 #include "schema/single_tables/local_keys.h"
 #include "schema/types/type_oids.h"
 #include "schema/types/type_renumber.h"
@@ -311,6 +312,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	{
 		extension_guard_note_drop(class_id, object_id);
 		guard_note_drop(class_id, object_id);
+		cascade_note_drop(class_id, object_id, sub_id, argument);
 		name_changes_note(class_id, object_id, sub_id);
 	}
 	if (access == OAT_POST_CREATE)

@@ -304,8 +304,10 @@ raise_failure(const char *table_name, ErrorData *error, DependentLoss loss)
 	/* Our own statements fail for no other reason, because their result has been created once already. */
 	if (loss == LOSS_IS_LOGGED && !is_about_local_object(error))
 		ReThrowError(error);
-	table_dependents_refuse(table_name, error->detail != NULL && strstr(error->detail, " depends on ") != NULL ?
-							error->detail : error->message);
+	if (error->detail != NULL && (error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST ||
+								  strstr(error->detail, " depends on ") != NULL))
+		table_dependents_refuse(table_name, error->detail);
+	table_dependents_refuse(table_name, error->message);
 }
 
 void

@@ -297,13 +297,15 @@ def block_migration(nemesis, node):
     if not (run(other, 'ALTER TABLE ballast ADD IF NOT EXISTS spare int')
             and run(node, f'SELECT FROM ballast LIMIT 0; CREATE OR REPLACE VIEW {view} AS SELECT spare FROM ballast')):
         return nemesis.episode.oracles.hang('a column and a view of it cannot be added', node.name)
+    drop = 'ALTER TABLE ballast DROP IF EXISTS spare' + nemesis.rng.choice(['', ' CASCADE'])
+    other.attempt(drop)     # refused, unless another fault keeps the node from being asked
     node.kill()
-    is_dropped = run(other, 'ALTER TABLE ballast DROP IF EXISTS spare')
+    is_dropped = run(other, drop)
     node.start()
     if not (is_dropped and nemesis.insist(lambda: is_reported() or not has_view())):
         return nemesis.episode.oracles.hang('a view blocks a migration, and no problem is reported', node.name)
     if not has_view():
-        nemesis.journal.report('local', 'a migration without CASCADE has dropped a view', node.name)
+        nemesis.journal.report('local', 'a migration has dropped a view that its origin lacks', node.name)
     elif nemesis.rng.random() < 0.5:
         run(node, f'{_LOCAL_READ} DROP VIEW IF EXISTS {view}')
     else:

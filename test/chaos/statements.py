@@ -366,9 +366,10 @@ DDL = {
         'ALTER TABLE {s} SET SCHEMA aux ; ALTER TABLE aux.{s} SET SCHEMA public'], setups='marked'),
     'marked-cascade': Kind('', [
         'ALTER TABLE {t} ADD IF NOT EXISTS w{z} int DEFAULT {a}',
-        'CREATE OR REPLACE VIEW site.local_{node}_{t}_w{z} AS SELECT w{z} FROM {t}',
+        'DO $$BEGIN CREATE VIEW site.local_{node}_{t}_w{z} AS SELECT w{z} FROM {t}; '
+        'ALTER TABLE {t} DROP w{z} CASCADE; END$$',
         'CREATE POLICY local_{node}_w{z} ON {s} USING (v IS NULL)',
-        'CREATE OR REPLACE VIEW site.local_{node}_{s} AS SELECT v FROM {s}',
+        'CREATE INDEX IF NOT EXISTS local_{node}_{t}_iw{z} ON {t} (w{z})',
         'ALTER TABLE {t} DROP IF EXISTS w{z} CASCADE',
         'DROP TABLE IF EXISTS m{old} CASCADE'], setups='marked'),
     'mark-new': Kind('scratch', [

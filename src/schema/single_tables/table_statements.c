@@ -86,6 +86,11 @@ classify_alter_table(const AlterTableStmt *statement)
 		return (TableStatement) {TABLE_LOCAL};
 	result = on_relation(has[TABLE_REFUSED] || has[TABLE_LOCAL] ? TABLE_REFUSED : TABLE_SHARED,
 						 statement->relation, AlterTableGetLockLevel(statement->cmds), "alter");
+	foreach(cell, statement->cmds)
+	{
+		result.cascades |= lfirst_node(AlterTableCmd, cell)->behavior == DROP_CASCADE;
+		result.converts |= lfirst_node(AlterTableCmd, cell)->subtype == AT_AlterColumnType;
+	}
 	if (!has[TABLE_REFUSED])
 		result.hint = "Use one ALTER TABLE for columns and constraints, which all nodes share, and another for "
 			"the properties that are local to this node.";
@@ -126,6 +131,7 @@ classify_drop(const DropStmt *statement)
 		result.names = lappend(result.names, makeRangeVarFromNameList(lfirst_node(List, cell)));
 	if (statement->removeType == OBJECT_TABLE)
 		result.action = "drop";
+	result.cascades = statement->behavior == DROP_CASCADE;
 
 	/* Otherwise restoring a pg_dump --clean would drop the table on all nodes, and create it on one. */
 	if (statement->removeType == OBJECT_TABLE && statement->behavior != DROP_CASCADE)

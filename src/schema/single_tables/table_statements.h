@@ -32,6 +32,8 @@ typedef struct TableStatement
 	LOCKMODE	lock_mode;		/* on their tables */
 	const char *action;			/* completes "cannot ... replicated table" */
 	const char *hint;			/* for TABLE_REFUSED; may be NULL */
+	bool		cascades;		/* it may drop local objects that depend on the tables */
+	bool		converts;		/* it changes a column's type, and so rebuilds local foreign keys */
 } TableStatement;
 
 /* What the statement is if its names are those of marked tables.  Only its syntax counts. */

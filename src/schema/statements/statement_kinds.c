@@ -143,7 +143,7 @@ static const StatementKind *const kinds[] = {
 	REPLICATED(ExplainStmt, .only_if = creates_by_query,
 			   .before = {expect_table}, .describe = {view_rows_note, ddl_text_of_new_table}),
 	REPLICATED(AlterTableStmt, .relation = offsetof(AlterTableStmt, relation),
-			   .constants = CONSTANTS_DEFAULTS | CONSTANTS_INDEXES | CONSTANTS_NOT_NULLS,
+			   .constants = CONSTANTS_DEFAULTS | CONSTANTS_INDEXES | CONSTANTS_NOT_NULLS | CONSTANTS_CASCADE,
 			   .locks = ddl_locks_of_alter_table, .is_concurrent = is_concurrent_statement,
 			   .before = {ddl_note_new_owners, ddl_rows_before, obsolete_indexes_before},
 			   .targets = {ddl_target_relation},
@@ -199,7 +199,7 @@ static const StatementKind *const kinds[] = {
 
 	/* Objects of any type */
 	REPLICATED(DropStmt, .only_if = is_not_pg_quorum, .names_replicated = ddl_drops_replicated,
-			   .locks = ddl_locks_of_drop, .is_concurrent = is_concurrent_statement,
+			   .constants = CONSTANTS_CASCADE, .locks = ddl_locks_of_drop, .is_concurrent = is_concurrent_statement,
 			   .check = {ddl_check_names}, .before = {ddl_text_of_drop},
 			   .adapt = {ddl_adapt_drop}, .prepare = {concurrent_replay_step}),
 	REPLICATED(RenameStmt, .only_if = renames_shared_definition,

@@ -87,6 +87,7 @@ static LocalTransactionId noted_transaction = InvalidLocalTransactionId;
 static uint64 first_statement_index = 0;
 
 static LocalTransactionId required_transaction = InvalidLocalTransactionId;
+static LocalTransactionId asks_all_in = InvalidLocalTransactionId;
 
 /* Set when the transaction has got its commit locks. */
 static LocalTransactionId locked_transaction = InvalidLocalTransactionId;
@@ -98,6 +99,12 @@ confirm_require(void)
 {
 	required_transaction = LOCAL_XID(MyProc);
 	ddl_commit_changes_database(MyDatabaseId);
+}
+
+void
+confirm_ask_all(void)
+{
+	asks_all_in = LOCAL_XID(MyProc);
 }
 
 void
@@ -147,11 +154,18 @@ confirm_serialize_commits(void)
 
 /* ---- the replicas ---- */
 
+static ReplicaState state_of_any(const MemberState *member);
+static bool has_fresh_report(const MemberState *member);
+
 static bool
 is_replica(const MemberState *member)
 {
-	return member->node_id != QuorumShmem->identity.node_id && member->is_voter &&
-		!member->is_witness;
+	if (member->node_id == QuorumShmem->identity.node_id || member->is_witness)
+		return false;
+
+	/* A learner that cannot answer must not keep a sole voter from committing. */
+	return member->is_voter ||
+		(asks_all_in == LOCAL_XID(MyProc) && has_fresh_report(member) && state_of_any(member) > REPLICA_STOPPED);
 }
 
 /* A data node's major version, by its last report, if that is older than ours.  Otherwise 0. */
@@ -254,8 +268,10 @@ ask(Confirmation *confirmation, const MemberState *member)
 static void
 choose_replicas(Confirmation *confirmation, ReplicaState best)
 {
+	ReplicaState worst = asks_all_in == LOCAL_XID(MyProc) ? REPLICA_LAGGING : best;
+
 	for (int i = 0; i < confirmation->status.member_count; i++)
-		if (state_of(&confirmation->status.members[i]) == best)
+		if (state_of(&confirmation->status.members[i]) >= worst)
 			ask(confirmation, &confirmation->status.members[i]);
 }
 

@@ -16,6 +16,9 @@ extern void confirm_note_statement(void);
 /* At COMMIT: treat the transaction like one with DDL, because a replica may fail to apply it. */
 extern void confirm_require(void);
 
+/* Any server may have an object that refuses this transaction, so also ask learners and those that lag. */
+extern void confirm_ask_all(void);
+
 /*
  * If the transaction has replicated DDL and the log format knows confirmation, takes the locks of
  * ddl_commit_locks.h, which keep related DDL from committing.  Does so even with quorum.confirm_ddl off.

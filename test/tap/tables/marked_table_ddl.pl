@@ -122,8 +122,9 @@ foreach my $case (
 $n1->refuses('DROP TABLE without CASCADE', 'DROP TABLE book', '0A000', qr/DROP TABLE \.\.\. CASCADE/);
 $n1->refuses('a table of the extension', q{SELECT quorum.set('k', '1'); ALTER TABLE quorum.setting ADD x int}, '0A000',
 	qr/Only pg_quorum/);
+$n1->sql('CREATE VIEW lengths AS SELECT length FROM book');
 migrate($n1, 'ALTER TABLE book DROP length CASCADE');
-all_show(q{SELECT to_regclass('lengths') IS NULL}, 't', 'CASCADE drops the views of other nodes');
+all_show(q{SELECT to_regclass('lengths') IS NULL}, 't', 'CASCADE drops a view that all nodes have');
 
 if ($n1->has_icu)
 {
@@ -167,6 +168,7 @@ my $marking = WireClient->new($n2);
 is($marking->query(q{BEGIN; SELECT quorum.replicate('late')}), '00000 T', 'a table with a foreign key is being marked');
 $n1->sql('ALTER TABLE fresh RENAME TO stale', timeout => 90);
 like($marking->query('COMMIT'), qr/^40001/, 'and fails if the referenced table is renamed meanwhile');
+$n2->sql('DROP TABLE late');
 $n1->sql('DROP TABLE stale CASCADE');
 
 # ---- copies as older releases took them over: other defaults, other names, and the leftover of a failed index
