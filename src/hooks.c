@@ -87,7 +87,8 @@
 #include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/foreign_key_checks.h"
-#include "transaction/reads/large_object_reads.h"
+#include "transaction/reads/plan_calls.h"
+#include "transaction/reads/read_barrier.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/idle_abort.h"
 #include "transaction/sessions/login_triggers.h"
@@ -103,6 +104,7 @@ static ExecutorFinish_hook_type others_finish = NULL;
 static object_access_hook_type others_access = NULL;
 static post_parse_analyze_hook_type others_parsed = NULL;
 static planner_hook_type others_planner = NULL;
+static create_upper_paths_hook_type others_paths = NULL;
 static needs_fmgr_hook_type others_claims = NULL;
 static ClientAuthentication_hook_type others_login = NULL;
 static emit_log_hook_type others_message = NULL;
@@ -400,25 +402,29 @@ replace_calls(Node *node, void *context)
 static PlannedStmt *
 plan_hook(PLANNER_PARAMETERS)
 {
-	bool		uses_large_objects = query_calls_large_object_function(query);
-	PlannedStmt *plan;
-
 	(void) replace_calls((Node *) query, NULL);
 	publication_tables_note_planned(query);
 	type_renumber_refresh_cache();
 	query = extension_members_before_planning(query, text);
 	query = recovery_functions_before_planning(query);
 	own_sessions_before_planning(query);
-	plan = (others_planner != NULL ? others_planner : standard_planner) (PLANNER_ARGUMENTS);
-	if (uses_large_objects)
-		plan_mark_large_objects(plan);
-	return plan;
+	return barrier_plan(others_planner != NULL ? others_planner : standard_planner, PLANNER_ARGUMENTS);
+}
+
+pg_attribute_hot static void
+paths_hook(PlannerInfo *root, UpperRelationKind stage, RelOptInfo *input, RelOptInfo *output, void *extra)
+{
+	if (others_paths != NULL)
+		others_paths(root, stage, input, output, extra);
+	if (stage == UPPERREL_FINAL)
+		plan_calls_record(root);
 }
 
 static bool
 claims_hook(Oid function)
 {
-	return (others_claims != NULL && others_claims(function)) || owner_privileges_claims(function) ||
+	return barrier_claims(function) ||
+		(others_claims != NULL && others_claims(function)) || owner_privileges_claims(function) ||
 		notifications_claims(function) || recovery_functions_claims(function) ||
 		logical_messages_claims(function) || xact_status_claims(function);
 }
@@ -429,6 +435,8 @@ function_hook(FmgrHookEventType event, FmgrInfo *function, Datum *state)
 {
 	if (event != FHET_START)
 		state_guard_leave_function();
+	else
+		barrier_enter_function(function->fn_oid);
 	owner_privileges_around_function(event, function, state);
 	if (event == FHET_START)
 		state_guard_enter_function(function->fn_oid);
@@ -557,6 +565,7 @@ hooks_install(void)
 	TAKE(object_access_hook, others_access, access_hook);
 	TAKE(post_parse_analyze_hook, others_parsed, parsed_hook);
 	TAKE(planner_hook, others_planner, plan_hook);
+	TAKE(create_upper_paths_hook, others_paths, paths_hook);
 	TAKE(needs_fmgr_hook, others_claims, claims_hook);
 	TAKE(fmgr_hook, others_function_hook, function_hook);
 	TAKE(ClientAuthentication_hook, others_login, login_hook);

@@ -73,7 +73,11 @@ renew_call_snapshot(void)
 {
 	Snapshot	old = RegisterSnapshot(GetActiveSnapshot());
 
-	replace_active(exact_snapshot_take());
+	if (portal_snapshot_is_active())
+		renew_portal_snapshot();
+	else
+		replace_active(exact_snapshot_take());
+	GetActiveSnapshot()->curcid = old->curcid;
 	UnregisterSnapshot(old);
 }
 
@@ -135,4 +139,24 @@ snapshot_is_unused(Snapshot snapshot)
 {
 	return ActiveSnapshotSet() && snapshot == GetActiveSnapshot() && snapshot->snapshot_type == SNAPSHOT_MVCC &&
 		snapshot->speculativeToken == 0 && snapshot->active_count == 1 && snapshot->regd_count == 1;
+}
+
+/* A portal that stores its results registers the snapshot only to keep their TOAST data. */
+pg_attribute_hot bool
+call_snapshot_is_unused(void)
+{
+	Snapshot	snapshot;
+
+	if (!ActiveSnapshotSet() || IsInParallelMode())
+		return false;
+	snapshot = GetActiveSnapshot();
+	return snapshot->snapshot_type == SNAPSHOT_MVCC && snapshot->speculativeToken == 0 && snapshot->active_count == 1 &&
+		snapshot->regd_count == (ActivePortal != NULL && ActivePortal->holdSnapshot == snapshot ? 1 : 0);
+}
+
+void
+push_unused_snapshot(void)
+{
+	PushCopiedSnapshot(GetActiveSnapshot());
+	GetActiveSnapshot()->speculativeToken = 0;
 }

@@ -169,7 +169,6 @@ first_snapshot_renew(QueryDesc *query, int max_wait_ms)
 	bool		is_replaced = replace_snapshot(max_wait_ms);
 
 	restore_references(&references, query, GetTransactionSnapshot());
-	first_snapshot_settle();
 	return is_replaced;
 }
 

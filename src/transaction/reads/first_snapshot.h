@@ -27,7 +27,7 @@ extern bool first_snapshot_is_open(void);
 extern void first_snapshot_settle(void);
 
 /*
- * Takes the snapshot again and makes it final. `query` is about to start; it is NULL for a utility
+ * Takes the snapshot again.  `query` is about to start; it is NULL for a utility
  * statement or a function call.  Returns false if something else holds the old snapshot (an export
  * or a cursor), which the transaction then keeps.  For max_wait_ms, see exact_snapshot_try().
  */
@@ -38,7 +38,7 @@ extern bool first_snapshot_has_gap(void);
 
 /*
  * Like first_snapshot_renew(), for the first query after a COMMIT in a procedure or DO block that
- * `caller` runs.
+ * `caller` runs.  Also makes the snapshot final.
  */
 extern bool first_snapshot_renew_in_procedure(QueryDesc *query, Portal caller);
 

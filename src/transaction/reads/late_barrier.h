@@ -1,19 +1,16 @@
 /*
  * late_barrier.h
- *	  The read barrier of a statement that turns out to read a marked table after it has begun.
+ *	  The read barrier of a statement that turns out to read a replicated table after it has begun.
  *
  * Where only single tables are replicated, a statement that names none of them starts without a
- * barrier, so that local work needs no quorum.  If a function, a trigger or a later statement of a
- * transaction with one snapshot then reads a marked table, it waits at that point.
+ * barrier, so that local work needs no quorum.  If a VOLATILE function or a trigger then reads one, it
+ * waits at that point.  In any set-up, so does code that runs before the statement's plan does: for the
+ * parser, the planner or a parameter.
  *
- * The rule: no query reads a marked table under a snapshot that lacks the statement's read index.
- * A snapshot that nothing has used yet is replaced.  Any other is compared with the index, and the
- * query fails with 40001 if it is too old.
- *
- * Two kinds of advice keep that error rare, by making a statement wait before it begins: what the
- * catalogs predict (read_prediction.h), and hints that earlier statements of the same shape have
- * left.  If such a wait finds no quorum, the statement goes on.  So wrong advice costs a wait or a
- * retry, and never causes a stale read.
+ * No query reads a replicated table under a snapshot that lacks the statement's read index.  A
+ * snapshot that nothing has used yet is replaced.  Any other is compared with the index, and the query
+ * fails with 40001 if it is too old.  That is only a safety net, because whatever could read under a
+ * fixed snapshot has waited first, if there was a quorum (read_barrier.c).
  *
  * Process: client backend, parallel worker.
  */
@@ -24,7 +21,6 @@
 
 #include "executor/execdesc.h"
 
-#include "base/util/hook_call.h"
 #include "base/util/shared_area.h"
 #include "transaction/reads/read_barrier.h"
 
@@ -32,11 +28,12 @@ extern const SharedArea late_barrier_area;
 
 /* ---- at the start of a client's statement ---- */
 
-extern void statement_forget_barrier(void);
+/* Code is about to run before the statement does.  Its wait also serves the statement. */
+extern void statement_prepare(void);
+extern void statement_begin(void);
 
-/* Should the statement wait now, although it names no marked table? */
-extern bool query_expects_late_read(const QueryDesc *query);
-extern bool utility_expects_late_read(const UtilityCall *call);
+extern bool statement_has_waited(void);
+extern bool statement_has_waited_first(void);	/* before it took any snapshot */
 
 /* read_wait_for_quorum(), whose index then serves for the rest of the statement. */
 extern bool statement_wait_for_quorum(ReadExtent extent);
@@ -50,6 +47,12 @@ extern void transaction_note_covered(void);
 extern void transaction_check_snapshot(Snapshot snapshot);
 
 /* ---- inside a statement ---- */
+
+/* Waits, unless the statement has tried that already.  Returns false if there was no quorum. */
+extern bool late_barrier_try(void);
+
+/* Before a function that shares the active snapshot, which must be unused. */
+extern void late_barrier_call(void);
 
 /* Before a query or utility statement starts; either may get a new snapshot. */
 extern void late_barrier_query(QueryDesc *query);

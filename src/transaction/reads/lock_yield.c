@@ -34,6 +34,8 @@ static LocalTransactionId transaction_with_statements = InvalidLocalTransactionI
 static QueryDesc *waiting_query = NULL; /* set if it may be planned again */
 static LocalTransactionId waiting_transaction = InvalidLocalTransactionId;
 static bool has_yielded = false;
+static bool is_planning = false;
+static bool planner_has_yielded = false;
 
 pg_attribute_hot void
 lock_yield_note_statement(void)
@@ -95,18 +97,38 @@ lock_yield_begin(QueryDesc *query)
 		!IsSubTransaction() && transaction_with_statements != LOCAL_XID(MyProc) ? query : NULL;
 }
 
-void
+pg_attribute_hot void
+lock_yield_set_planning(bool planning)
+{
+	is_planning = planning;
+	planner_has_yielded = false;
+}
+
+bool
+lock_yield_ended_wait(void)
+{
+	return planner_has_yielded;
+}
+
+bool
 lock_yield_if_needed(void)
 {
+	if (is_planning && blocks_apply())
+	{
+		planner_has_yielded = true;
+		return false;
+	}
+
 	/* An error in the wait leaves waiting_query behind, but it also ends the transaction. */
 	if (waiting_query == NULL || waiting_transaction != LOCAL_XID(MyProc) || !blocks_apply())
-		return;
+		return true;
 	if (replan_is_plain_select(waiting_query))
 	{
 		release_relations();
 		has_yielded = true;
 	}
 	waiting_query = NULL;
+	return true;
 }
 
 pg_attribute_hot bool

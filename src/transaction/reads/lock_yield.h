@@ -17,9 +17,16 @@ extern void lock_yield_note_statement(void);
 extern void lock_yield_begin(QueryDesc *query);
 
 /* Call on each wakeup.  Releases the query's locks if the apply worker is waiting for one of them. */
-extern void lock_yield_if_needed(void);
+extern bool lock_yield_if_needed(void); /* false: end the wait */
 
 /* Call after the wait.  Returns true if the query lost its locks and must be replanned (replan.h). */
 extern bool lock_yield_end(void);
+
+/*
+ * The planner cannot release its locks, so its wait ends if they block apply, and it estimates from
+ * what this node has.  The query then waits at its start, and is planned again.
+ */
+extern void lock_yield_set_planning(bool planning);
+extern bool lock_yield_ended_wait(void);
 
 #endif							/* QUORUM_LOCK_YIELD_H */

@@ -10,8 +10,11 @@
  * is compared with what was acknowledged, and refused with 40001 if it is too old.  An imported snapshot and that of a replication
  * slot are used as they are, because the client has asked for that moment.
  *
- * Where only single tables are replicated, a statement that names none of them waits only if it is expected to read one, and goes on without a quorum.  What
- * runs inside of it, or after it in a transaction with one snapshot, is checked when it does read one (late_barrier.h).
+ * Whatever could read a replicated table under a snapshot that is already fixed waits first if there
+ * is a quorum, and starts without if there is none.  That is a transaction with one snapshot, and a
+ * function that shares its caller's snapshot (plan_calls.h).  If a plan calls the function, the query
+ * waits at its start; otherwise the call itself does.  Any other code waits when it reaches such a
+ * table (late_barrier.h).
  *
  * The rule: a statement's plan and snapshot are both made after this node has applied its read index.  The plan is made again if definitions may have
  * changed (replan.c).  Snapshots are always the server's own, and none with a gap in the log is used (exact_snapshot.c).
@@ -19,7 +22,7 @@
  * Must never wait in the apply worker.  Only the late barrier waits in parallel workers, or for statements below the client's own.
  *
  * Invariants
- *	 1. nesting_level is 0 iff no query, and no utility statement but those that merely start a query, runs in this backend.
+ *	 1. nesting_level is 0 iff no query, no client's planner, and no utility statement but those that merely start a query, runs in this backend.
  *
  * Locks: see read_wait.c.
  */
@@ -29,6 +32,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
+#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -37,6 +41,7 @@
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/fmgrprotos.h"
+#include "utils/lsyscache.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 
@@ -52,6 +57,7 @@
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/exact_snapshot.h"
+#include "ipc/reads/read_lease.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/large_objects.h"
 #include "transaction/capture/rows/written_tables.h"
@@ -59,16 +65,21 @@
 #include "transaction/reads/first_snapshot.h"
 #include "transaction/reads/late_barrier.h"
 #include "transaction/reads/lock_yield.h"
+#include "transaction/reads/plan_calls.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/replan.h"
+#include "transaction/sessions/writer.h"
 
 /* A statement that reads nothing replicated, such as a query of quorum.status, waits no longer than this for a snapshot without a gap. */
 #define STATUS_PATIENCE_MS 1000
 
 static int	nesting_level = 0;
 static Portal calling_portal = NULL;	/* that of the utility statement which runs; it may be a CALL */
-static QueryDesc *unchecked_query = NULL;	/* began without a barrier (point_write.c), and may have to run again behind one */
+static QueryDesc *unchecked_query = NULL;	/* a write that began without a barrier (point_write.c, stale_errors.c) */
 static bool alters_table = false;	/* the innermost utility statement is ALTER TABLE */
+static TimestampTz fast_path_at = 0;	/* when the last message with a function call arrived */
+static Oid	function_to_claim = InvalidOid;
+static LocalTransactionId built_in_transaction = InvalidLocalTransactionId; /* see barrier_note_function() */
 
 /*
  * Without a portal there is no statement of the client: deferred triggers at the end of a transaction without COMMIT.  A background
@@ -92,16 +103,48 @@ may_need_barrier(void)
 	return nesting_level == 0 && has_statement() && !IsParallelWorker() && reads_are_linearizable();
 }
 
+static bool
+in_trigger(void)
+{
+	return DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0)) > 0;
+}
+
+/* Is a client's message being served?  A login has none, and must not depend on the quorum. */
+pg_attribute_hot static bool
+serves_request(void)
+{
+	return MyBackendType == B_BACKEND &&
+		(debug_query_string != NULL || fast_path_at == GetCurrentStatementStartTimestamp());
+}
+
+/* Outside any statement, the parser, the planner, Bind and the fast path run code. */
+pg_attribute_hot static void
+note_code_before_statement(void)
+{
+	if (nesting_level == 0 && ActivePortal == NULL && serves_request() && !in_trigger())
+		statement_prepare();
+}
+
 /*
- * Inside a statement, or in a deferred trigger.  Without a portal and a trigger, the planner is
- * evaluating a function.  The extension's own SQL waits by itself where it must.
+ * The extension's own SQL waits by itself where it must.  Where the barrier is not deferred, a
+ * statement that has waited first needs no more checks, and index builds and maintenance get none.
  */
+pg_attribute_hot static bool
+code_may_need_barrier(void)
+{
+	if (!reads_are_linearizable() || sql_is_running() || creating_extension ||
+		!(has_statement() || serves_request() || in_trigger()))
+		return false;
+	return barrier_is_deferred() ||
+		(!statement_has_waited_first() && MyBackendType == B_BACKEND && !InSecurityRestrictedOperation() &&
+		 replicated_data_exists());
+}
+
+/* For any query but the statement's own. */
 pg_attribute_hot static bool
 may_need_late_barrier(void)
 {
-	return (nesting_level > 0 || !has_statement()) && reads_are_linearizable() && barrier_is_deferred() &&
-		!sql_is_running() && !creating_extension &&
-		(has_statement() || DatumGetInt32(DirectFunctionCall1(pg_trigger_depth, 0)) > 0);
+	return (nesting_level > 0 || !has_statement()) && code_may_need_barrier();
 }
 
 /* Functions that the planner evaluates are part of the statement, and have waited with it. */
@@ -144,14 +187,9 @@ first_statement_barrier(QueryDesc *query, bool needs_wait)
 		plan_again(query);
 	if (!is_current && query != NULL && !IsTransactionBlock() && query_read_scope(query) == READS_NOTHING)
 		patience_ms = STATUS_PATIENCE_MS;
-
-	/* The leader mostly knows for free that a new snapshot is recent enough for later statements. */
-	if (!needs_wait && barrier_is_deferred())
-		is_current = read_wait_is_needless();
-	if (!is_current && !turn_is_shared())
-		first_snapshot_settle();
-	else if (first_snapshot_renew(query, patience_ms) && is_current)
+	if ((is_current || turn_is_shared()) && first_snapshot_renew(query, patience_ms) && is_current)
 		transaction_note_covered();
+	first_snapshot_settle();
 }
 
 static void
@@ -180,7 +218,7 @@ may_see_a_gap(const QueryDesc *query)
 		!exact_snapshot_is_newest(query->snapshot) && in_quorum_database() && replicated_tables_exist() && plan_reads_replicated_table(plan);
 }
 
-/* Without a quorum, a query that is only expected to read replicated tables goes on. */
+/* Without a quorum, a query that only might read replicated tables goes on. */
 static void
 query_barrier(QueryDesc *query, bool is_required)
 {
@@ -198,7 +236,9 @@ query_barrier(QueryDesc *query, bool is_required)
 		return;
 	}
 	lock_yield_begin(query);
-	has_waited = statement_wait_for_quorum(READ_ACKNOWLEDGED);
+
+	/* A function in a parameter of EXECUTE may have waited, and has then read under this snapshot. */
+	has_waited = snapshot_is_covered(query->snapshot) || statement_wait_for_quorum(READ_ACKNOWLEDGED);
 	if (!has_waited && is_required)
 		report_no_linearizable_read();
 	if (lock_yield_end() || replan_is_needed())
@@ -208,7 +248,7 @@ query_barrier(QueryDesc *query, bool is_required)
 	}
 	if (!has_waited)
 		return;
-	if (!exact_snapshot_is_newest(query->snapshot))
+	if (!snapshot_is_covered(query->snapshot) && !exact_snapshot_is_newest(query->snapshot))
 		renew_query_snapshot(query);
 	snapshot_mark_covered(query->snapshot);
 }
@@ -236,13 +276,21 @@ imports_snapshot(Node *statement)
 
 /*
  * A node that lags visibly waits all the same: else a client that changes on it what another has just changed elsewhere, one after the
- * other, would get a needless 40001.
+ * other, would get a needless 40001.  A node with a lease knows of every acknowledged commit, so there
+ * this equals the barrier.
  */
 static bool
 may_write_unchecked(const QueryDesc *query)
 {
 	return !IsolationUsesXactSnapshot() && !IsSubTransaction() && query->instrument_options == 0 &&
 		!shmem_lags_visibly(turn_applied_index()) && !turn_lacks_given_up();
+}
+
+/* Likewise for a plain INSERT, but only where the wait needs no round trip. */
+static bool
+insert_waits_first(void)
+{
+	return writer_is_multi_primary() && shmem_lags_visibly(turn_applied_index()) && read_lease_index(&(uint64) {0});
 }
 
 /* Of a transaction with one snapshot, and it is the client's. */
@@ -253,12 +301,14 @@ is_first_statement(void)
 }
 
 /*
- * Behind a COMMIT in a procedure or a DO block.  Nothing has waited for it, and it need not see more than this node has; but that without a gap.  Where the snapshot can't be
+ * Behind a COMMIT in a procedure or a DO block.  It must see the read index of the CALL, and no gap.  Where the snapshot can't be
  * replaced it is an error if it has one.
  */
 static void
 first_statement_in_procedure(QueryDesc *query)
 {
+	if (may_need_late_barrier())
+		(void) late_barrier_try();
 	if (first_snapshot_renew_in_procedure(query, calling_portal))
 		return;
 	first_snapshot_settle();
@@ -268,48 +318,123 @@ first_statement_in_procedure(QueryDesc *query)
 static bool
 is_first_in_procedure(void)
 {
-	return nesting_level > 0 && turn_is_shared() && calling_portal != NULL && ActiveSnapshotSet() && !am_apply_worker && IsTransactionState() && in_quorum_database() &&
+	return nesting_level > 0 && (turn_is_shared() || !statement_has_waited()) && calling_portal != NULL && ActiveSnapshotSet() && !am_apply_worker && IsTransactionState() && in_quorum_database() &&
 		first_snapshot_is_open() && replicated_tables_exist();
 }
 
 /*
- * Must the first statement of a transaction with one snapshot wait, whatever it reads?  Later ones
- * may read replicated tables.  They get 40001 if it did not wait, which programs written for
- * release 1.3 do not expect; so only servers with quorum.independent take that risk.
+ * Must the first statement of a transaction with one snapshot wait, although it names no replicated
+ * table?  Not if it is a plain query that nothing can follow.  The extended protocol does not tell
+ * whether a pipeline goes on, so there only queries of our own functions, such as quorum.status, are
+ * taken to stand alone.
  */
 static bool
-first_statement_always_waits(void)
+first_statement_waits(const QueryDesc *query)
 {
 	return quorum_read_consistency == READ_LINEARIZABLE &&
-		(!barrier_is_deferred() || (IsTransactionBlock() && !quorum_independent));
+		(query == NULL || IsTransactionBlock() || plan_may_run_code(query->plannedstmt) ||
+		 (ActivePortal->cplan != NULL && query->plannedstmt->invalItems == NIL));
+}
+
+/* Decides for the statement's own query.  Returns false if it starts without a wait. */
+pg_attribute_hot static bool
+statement_barrier(QueryDesc *query)
+{
+	const PlannedStmt *plan = query->plannedstmt;
+	ReadScope	scope = query_read_scope(query);
+	bool		waits = scope == READS_TABLES;
+
+	if (!waits && (plan_shares_snapshot(plan) || (built_in_transaction == LOCAL_XID(MyProc) && plan_may_run_code(plan))))
+		waits = replicated_data_exists();
+	else if (scope == READS_WRITTEN_ROW ||
+			 (!waits && !IsolationUsesXactSnapshot() && !sql_is_running() && plan_inserts_replicated_rows(plan)))
+	{
+		waits = scope == READS_WRITTEN_ROW ? !may_write_unchecked(query) : insert_waits_first();
+		if (!waits || plan->commandType == CMD_INSERT)	/* whose wait may find no quorum */
+			unchecked_query = query;
+	}
+	if (waits)
+		query_barrier(query, scope != READS_NOTHING);
+	return waits;
+}
+
+pg_attribute_hot static void
+run_nested(QueryCall *call)
+{
+	nesting_level++;
+	PG_TRY();
+	{
+		query_goes_on(call);
+	}
+	PG_FINALLY();
+	{
+		nesting_level--;
+	}
+	PG_END_TRY();
+}
+
+/* For a query that does not wait on its own account. */
+pg_attribute_hot static void
+prepare_snapshot(QueryCall *call, bool runs)
+{
+	if (is_first_statement())
+		first_statement_barrier(call->query, first_statement_waits(call->query));
+	else if (is_first_in_procedure())
+		first_statement_in_procedure(call->query);
+	else if (runs && may_see_a_gap(call->query))
+		renew_query_snapshot(call->query);
 }
 
 /* ---- hooks ---- */
+
+/* The planner calls STABLE functions for its estimates, and their errors fail the statement. */
+pg_attribute_hot PlannedStmt *
+barrier_plan(planner_hook_type next, PLANNER_PARAMETERS)
+{
+	volatile bool is_outermost = nesting_level == 0;
+	volatile bool has_own_snapshot;
+	PlannedStmt *plan;
+
+	if (is_outermost && MyBackendType != B_BACKEND)
+		return next(PLANNER_ARGUMENTS);
+	note_code_before_statement();
+
+	/* A function's query is planned under the snapshot of its caller, which must keep that. */
+	has_own_snapshot = !is_outermost && !IsolationUsesXactSnapshot() && ActiveSnapshotSet() && !IsInParallelMode() &&
+		!snapshot_is_covered(GetActiveSnapshot()) && may_need_late_barrier();
+	if (has_own_snapshot)
+		push_unused_snapshot();
+	if (is_outermost)
+		lock_yield_set_planning(!IsolationUsesXactSnapshot());
+	nesting_level++;
+	PG_TRY();
+	{
+		plan = next(PLANNER_ARGUMENTS);
+	}
+	PG_FINALLY();
+	{
+		nesting_level--;
+		if (is_outermost)
+			lock_yield_set_planning(false);
+	}
+	PG_END_TRY();
+	if (has_own_snapshot)
+		PopActiveSnapshot();
+	return plan;
+}
 
 pg_attribute_hot void
 barrier_start(QueryCall *call)
 {
 	bool		runs = (call->flags & EXEC_FLAG_EXPLAIN_ONLY) == 0;
-	ReadScope	scope = READS_NOTHING;
-	bool		expects_read = false;
 
+	note_code_before_statement();
 	if (nesting_level == 0 && has_statement())
-		statement_forget_barrier();
-	if (runs && may_need_barrier())
-	{
-		scope = query_read_scope(call->query);
-		expects_read = scope != READS_TABLES && barrier_is_deferred() && query_expects_late_read(call->query);
-	}
+		statement_begin();
 	if (nesting_level == 0)
-		unchecked_query = scope == READS_WRITTEN_ROW && !expects_read && may_write_unchecked(call->query) ? call->query : NULL;
-	if (expects_read || (scope != READS_NOTHING && unchecked_query != call->query))
-		query_barrier(call->query, scope != READS_NOTHING);
-	else if (is_first_statement())
-		first_statement_barrier(call->query, IsTransactionBlock() && first_statement_always_waits());
-	else if (is_first_in_procedure())
-		first_statement_in_procedure(call->query);
-	else if (runs && may_see_a_gap(call->query))
-		renew_query_snapshot(call->query);
+		unchecked_query = NULL;
+	if (!(runs && may_need_barrier() && statement_barrier(call->query)))
+		prepare_snapshot(call, runs);
 
 	/* ALTER TABLE cannot wait for the log while it checks a foreign key against a table that it has locked. */
 	if (runs && may_need_late_barrier() && !(alters_table && plan_blocks_apply(call->query->plannedstmt)))
@@ -319,7 +444,7 @@ barrier_start(QueryCall *call)
 	snapshot_mark_used(call->query->snapshot);
 	if (nesting_level == 0)
 		lock_yield_note_statement();
-	query_goes_on(call);
+	run_nested(call);			/* functions that prune partitions are part of this query */
 }
 
 pg_attribute_hot void
@@ -335,29 +460,27 @@ barrier_run(QueryCall *call)
 	PG_TRY();
 	{
 		query_goes_on(call);
-		if (is_unchecked)
+		if (is_unchecked && call->query->operation != CMD_INSERT)
+		{
+			is_unchecked = false;
 			point_write_repeat(call->query);
+		}
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
 		nesting_level--;
+		if (is_unchecked && !statement_has_waited() && reads_are_linearizable())
+			stale_error_rethrow(call->query);
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	nesting_level--;
 }
 
 void
 barrier_finish(QueryCall *call)
 {
-	nesting_level++;
-	PG_TRY();
-	{
-		query_goes_on(call);
-	}
-	PG_FINALLY();
-	{
-		nesting_level--;
-	}
-	PG_END_TRY();
+	run_nested(call);
 }
 
 /* What barrier_start() does for the query that older servers run instead. */
@@ -415,25 +538,24 @@ barrier_utility(UtilityCall *call)
 	bool		is_import = imports_snapshot(call->statement->utilityStmt);
 	Node	   *statement = call->statement->utilityStmt;
 	bool		may_wait = may_need_barrier();
-	bool		expects_read;
 
 	/* The deferred triggers that COMMIT fires belong to the statements before it. */
 	if (nesting_level == 0 && has_statement() && !IsA(statement, TransactionStmt))
-		statement_forget_barrier();
+		statement_begin();
 	if (!IsA(statement, TransactionStmt) && may_need_late_barrier())
 		late_barrier_utility(statement);
-	expects_read = may_wait && portal_snapshot_is_active() && barrier_is_deferred() && utility_expects_late_read(call);
 
 	/* Those without a snapshot (SET, SHOW, LOCK, SAVEPOINT) read nothing under it. */
 	if (is_first_statement() && portal_snapshot_is_active())
-		first_statement_barrier(NULL, first_statement_always_waits() || expects_read || (may_wait && utility_needs_read_barrier(statement)));
+		first_statement_barrier(NULL, first_statement_waits(NULL));
 	if (may_wait && utility_needs_read_barrier(statement))
 	{
 		utility_barrier();
 		if (replan_is_needed())
 			replan_utility(call);
 	}
-	else if (expects_read && !IsolationUsesXactSnapshot() && statement_wait_for_quorum(READ_ACKNOWLEDGED))
+	else if (may_wait && built_in_transaction == LOCAL_XID(MyProc) && portal_snapshot_is_active() &&
+			 statement_wait_for_quorum(READ_ACKNOWLEDGED))
 		renew_portal_snapshot();
 	else if (turn_is_shared() && !am_apply_worker && !IsolationUsesXactSnapshot() && IsTransactionState() && IsA(call->statement->utilityStmt, CopyStmt) &&
 			 portal_snapshot_is_active() && in_quorum_database() && utility_needs_read_barrier(call->statement->utilityStmt))
@@ -467,14 +589,87 @@ large_object_barrier(void)
 }
 
 /* The fast path of the protocol (PQfn, large objects) calls a function without a portal and without a statement, under a snapshot of its own. */
-pg_attribute_hot void
-barrier_note_function(Oid function)
+pg_attribute_hot static void
+note_fast_path(Oid function)
 {
 	if (ActivePortal != NULL || debug_query_string != NULL || nesting_level != 0 || am_apply_worker ||
 		!IsTransactionState() || !ActiveSnapshotSet() || !in_quorum_database())
 		return;
+	if (error_context_stack == NULL)	/* else a login trigger or a deferred trigger runs */
+		fast_path_at = GetCurrentStatementStartTimestamp();
+	note_code_before_statement();
 	if (first_snapshot_is_open())
-		first_statement_barrier(NULL, first_statement_always_waits());
+		first_statement_barrier(NULL, first_statement_waits(NULL));
 	if (large_objects_function_looks_up(function))
 		large_object_barrier();
+}
+
+/* ---- functions that are called outside a plan ---- */
+
+/* Other processes have no messages that tell where a statement begins, only their outermost queries. */
+static bool
+call_may_need_barrier(void)
+{
+	note_code_before_statement();
+	return (nesting_level > 0 || MyBackendType == B_BACKEND) && code_may_need_barrier();
+}
+
+/* An expression that calls the function is being initialized. */
+pg_attribute_hot void
+barrier_note_function(Oid function)
+{
+	uint32		kinds;
+
+	note_fast_path(function);
+	kinds = function_call_kinds(function);
+	if ((kinds & (CALL_SHARES_SNAPSHOT | CALL_RUNS_SQL)) == 0 || !call_may_need_barrier())
+		return;
+	if (IsolationUsesXactSnapshot())
+	{
+		/* The snapshot stays open, and the first statement takes it once more. */
+		if (ActivePortal == NULL && first_snapshot_is_open() && !statement_has_waited() && late_barrier_try() &&
+			first_snapshot_renew(NULL, quorum_commit_timeout_ms))
+			transaction_note_covered();
+		return;
+	}
+	if ((kinds & CALL_SHARES_SNAPSHOT) == 0)
+		return;
+	if (call_snapshot_is_unused())
+		late_barrier_call();
+
+	/*
+	 * PL/pgSQL keeps a simple expression until the transaction ends, and evaluates it under a new
+	 * snapshot each time.  So each call must be seen.  No hook shows those of a built-in function,
+	 * and the transaction's later statements wait for it instead.
+	 */
+	if (function >= FirstNormalObjectId)
+		function_to_claim = function;
+	else if (barrier_is_deferred() && !IsParallelWorker())
+	{
+		built_in_transaction = LOCAL_XID(MyProc);
+		(void) late_barrier_try();
+	}
+}
+
+/*
+ * The executor asks right after barrier_note_function().  The planner asks too, and would not inline
+ * a claimed function.  Triggers are called without an expression.
+ */
+bool
+barrier_claims(Oid function)
+{
+	bool		is_noted = function == function_to_claim;
+
+	function_to_claim = InvalidOid;
+	return is_noted ||
+		((function_call_kinds(function) & CALL_SHARES_SNAPSHOT) != 0 && get_func_rettype(function) == TRIGGEROID);
+}
+
+/* Before each call of a function that any module has claimed, or that has settings of its own. */
+pg_attribute_hot void
+barrier_enter_function(Oid function)
+{
+	if (!IsolationUsesXactSnapshot() && call_snapshot_is_unused() &&
+		(function_call_kinds(function) & CALL_SHARES_SNAPSHOT) != 0 && call_may_need_barrier())
+		late_barrier_call();
 }

@@ -11,8 +11,10 @@
 
 #include "executor/execdesc.h"
 #include "nodes/parsenodes.h"
+#include "optimizer/planner.h"
 
 #include "base/util/compat.h"
+#include "base/util/compat_query.h"
 
 /* ---- read_scope.c ---- */
 
@@ -31,11 +33,20 @@ extern void read_scope_begin_statement(void);
 /* Are only single tables replicated, so that a statement may start without a barrier (late_barrier.h)? */
 extern bool barrier_is_deferred(void);
 
-/* Is it a function of the server or this extension that needs no barrier?  The argument is its hash value in the system cache. */
-extern bool function_is_trusted(uint32 hash);
-
 /* The one place that decides what a query that is about to start has to see. */
 extern ReadScope query_read_scope(const QueryDesc *query);
+
+/* The same inside a statement, where the queries of functions and triggers are checked when they start. */
+extern bool nested_plan_needs_barrier(const PlannedStmt *plan);
+
+/* Could a function read a replicated table under the plan's own snapshot? */
+extern bool plan_shares_snapshot(const PlannedStmt *plan);
+
+/* Does it call a user's function, or write a table, which may fire triggers? */
+extern bool plan_may_run_code(const PlannedStmt *plan);
+
+/* Directly, or through a partitioned table. */
+extern bool plan_inserts_replicated_rows(const PlannedStmt *plan);
 
 /* In itself, not in a function or trigger. */
 extern bool plan_reads_replicated_table(const PlannedStmt *plan);
@@ -56,6 +67,16 @@ extern bool plan_blocks_apply(const PlannedStmt *plan);
 
 /* For foreign_key_checks.h; the plan only names the table.  May replace the active snapshot. */
 extern void barrier_before_key_check(const PlannedStmt *plan);
+
+/* Steps of the hooks for the planner and for function calls. */
+extern PlannedStmt *barrier_plan(planner_hook_type next, PLANNER_PARAMETERS);
+extern bool barrier_claims(Oid function);
+extern void barrier_enter_function(Oid function);
+
+/* ---- stale_errors.c ---- */
+
+/* In PG_CATCH, for a plain INSERT or a write by key that has passed no barrier. */
+pg_noreturn extern void stale_error_rethrow(const QueryDesc *query);
 
 /* ---- point_write.c ---- */
 
@@ -83,9 +104,6 @@ typedef enum ReadExtent
  * Interruptible: holds no lock but those of the transaction, and has interrupts enabled.
  */
 extern bool read_wait_for_quorum(ReadExtent extent, uint64 *read_index);
-
-/* Does the leader's lease show that this node has applied all that was acknowledged?  Never waits. */
-extern bool read_wait_is_needless(void);
 
 /* Called whenever read_wait_for_quorum() has succeeded.  _PG_init sets it. */
 extern void (*read_wait_before_snapshot) (void);

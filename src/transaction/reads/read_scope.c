@@ -23,6 +23,8 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_largeobject_metadata.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "commands/extension.h"
@@ -43,8 +45,9 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/util/compat_query.h"
-#include "transaction/reads/large_object_reads.h"
+#include "transaction/reads/plan_calls.h"
 #include "transaction/reads/read_barrier.h"
+#include "transaction/sessions/writer.h"
 
 static bool
 is_replicated(Oid relid)
@@ -204,7 +207,7 @@ load_trusted_functions(void)
 	PG_END_TRY();
 }
 
-bool
+static bool
 function_is_trusted(uint32 hash)
 {
 	if (!trusted.is_valid)
@@ -231,7 +234,46 @@ calls_user_function(const PlannedStmt *plan, bool only_services)
 	return false;
 }
 
+/* In parallel mode, not even a VOLATILE function can have its snapshot replaced. */
+pg_attribute_hot bool
+plan_shares_snapshot(const PlannedStmt *plan)
+{
+	return plan_calls(plan, CALL_SHARES_SNAPSHOT | (plan->parallelModeNeeded ? CALL_RUNS_SQL : 0));
+}
+
+bool
+plan_may_run_code(const PlannedStmt *plan)
+{
+	return RESULT_RELATION_COUNT(plan) > 0 || plan_calls(plan, CALL_RUNS_SQL) || calls_user_function(plan, false);
+}
+
+/* Functions that take a descriptor need no barrier: lo_open() has waited. */
+pg_attribute_hot static bool
+plan_uses_replicated_large_objects(const PlannedStmt *plan)
+{
+	return (plan_calls(plan, CALL_LARGE_OBJECT) || list_member_oid(plan->relationOids, LargeObjectRelationId) ||
+			list_member_oid(plan->relationOids, LargeObjectMetadataRelationId)) && database_capture_is_complete();
+}
+
 /* ---- tables ---- */
+
+static bool
+has_replicated_rows(Oid relid)
+{
+	return is_replicated(relid) ||
+		(get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && relation_has_replicated_schema(relid));
+}
+
+pg_attribute_hot bool
+plan_inserts_replicated_rows(const PlannedStmt *plan)
+{
+	if (plan->commandType != CMD_INSERT)
+		return false;
+	foreach_result_relation(index, plan)
+		if (has_replicated_rows(list_nth_node(RangeTblEntry, plan->rtable, index - 1)->relid))
+			return true;
+	return false;
+}
 
 /* INSERT … VALUES or SELECT, without ON CONFLICT: its target is written and not read. */
 static bool
@@ -390,6 +432,13 @@ query_read_scope(const QueryDesc *query)
 	return point_write_has_shape(plan) ? READS_WRITTEN_ROW : READS_TABLES;
 }
 
+bool
+nested_plan_needs_barrier(const PlannedStmt *plan)
+{
+	return plan_reads_replicated_table(plan) || calls_user_function(plan, true) ||
+		plan_uses_replicated_large_objects(plan);
+}
+
 static bool
 copy_needs_read_barrier(const CopyStmt *statement)
 {
@@ -404,12 +453,13 @@ copy_needs_read_barrier(const CopyStmt *statement)
 		return replicated_schemas_exist();	/* the wait may bring the table */
 	if (barrier_is_deferred() && !is_replicated(relid))
 		return false;
+
+	/* Unique indexes are read too, and another node may have deleted a key. */
 	if (statement->is_from)
-		return fires_reading_trigger(relid, CMD_INSERT);
+		return fires_reading_trigger(relid, CMD_INSERT) || (writer_is_multi_primary() && has_replicated_rows(relid));
 
 	/* From PostgreSQL 19 on, COPY TO also reads the partitions of a table. */
-	return is_replicated(relid) ||
-		(get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && relation_has_replicated_schema(relid));
+	return has_replicated_rows(relid);
 }
 
 static bool

@@ -73,14 +73,6 @@ index_under_lease(ReadExtent extent, uint64 *index)
 	return true;
 }
 
-bool
-read_wait_is_needless(void)
-{
-	uint64		index;
-
-	return index_under_lease(READ_ACKNOWLEDGED, &index) && turn_applied_index() >= index;
-}
-
 /* What the reader has waited for may have given the name of its database to another one. */
 pg_attribute_hot static void
 begin_read(void)
@@ -128,8 +120,8 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 			return false;
 		if (state == READER_FAILED)
 			read_round_ask();
-		if (has_waited)
-			lock_yield_if_needed();
+		if (has_waited && !lock_yield_if_needed())
+			return false;
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		has_waited = true;
 	}

@@ -1,5 +1,5 @@
 # Tier: extra
-# Beside marked tables, local work neither waits nor needs a quorum.  Code that reaches a marked table after all never reads
+# Beside marked tables, local work needs no quorum, and plain local work never waits.  Code that reaches a marked table after all never reads
 # stale rows.  A local foreign key to a marked table draws a warning, and its orphans are reported.
 use strict;
 use warnings;
@@ -10,11 +10,14 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables');
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => 'quorum.independent = on');
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{
 	CREATE TABLE marked (id int PRIMARY KEY, n int NOT NULL, code numeric, name text, UNIQUE (code, name));
 	INSERT INTO marked VALUES (1, 0, 1, 'a'), (2, 0, 2, 'b');
+	CREATE TABLE emptied (id int PRIMARY KEY);
+	INSERT INTO emptied VALUES (1);
+	SELECT quorum.replicate('emptied');
 	SELECT quorum.replicate('marked')});
 $cluster->wait_applied;
 my ($node) = $cluster->followers;
@@ -23,7 +26,8 @@ my $one = 'SELECT n FROM marked WHERE id = 1';
 $node->sql(qq{
 	CREATE TABLE own (id serial PRIMARY KEY, n int);
 	INSERT INTO own (n) VALUES (0);
-	CREATE FUNCTION count_own() RETURNS bigint LANGUAGE plpgsql STABLE AS 'BEGIN RETURN (SELECT count(*) FROM own); END';
+	CREATE FUNCTION count_own() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM own); END';
+	CREATE FUNCTION inlined(int) RETURNS int LANGUAGE sql STABLE AS 'SELECT \$1 + 1';
 	CREATE FUNCTION perhaps(reads bool) RETURNS int LANGUAGE plpgsql AS 'BEGIN IF reads THEN RETURN ($one); END IF; RETURN -1; END';
 	CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := count_own(); RETURN NEW; END';
 	CREATE TABLE stamped (n int, m bigint DEFAULT count_own());
@@ -47,7 +51,7 @@ $node->sql(qq{
 	CREATE TABLE deferring (n int);
 	CREATE CONSTRAINT TRIGGER later AFTER INSERT ON deferring INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION copy_row();
 
-	-- No prediction sees through an operator in a function's body.
+	CREATE FUNCTION mislabeled(int) RETURNS int LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE AS 'BEGIN RETURN ($one); END';
 	CREATE FUNCTION operand(int) RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN stable_read(); END';
 	CREATE OPERATOR ### (FUNCTION = operand, RIGHTARG = int);
 	CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN ### 1; END'});
@@ -76,9 +80,9 @@ sub resume { kill('CONT', $node->worker_pid('apply')); return; }
 
 sub local_work_succeeds
 {
-	my ($state) = @_;
+	my ($state, @levels) = @_;
 	my @statements = (
-		'INSERT INTO stamped DEFAULT VALUES', 'SELECT count_own() FROM own', 'INSERT INTO own_child VALUES (1)',
+		'INSERT INTO stamped DEFAULT VALUES', 'SELECT count_own(), inlined(id) FROM own', 'INSERT INTO own_child VALUES (1)',
 		q{DO 'BEGIN INSERT INTO stamped DEFAULT VALUES; END'}, q{COPY stamped (n) FROM '/dev/null'},
 		'DECLARE c CURSOR WITH HOLD FOR SELECT count_own(); FETCH c; CLOSE c', 'PREPARE p AS SELECT count_own(); EXECUTE p; DEALLOCATE p',
 		'CREATE TABLE scratch AS TABLE own; ALTER TABLE scratch ADD PRIMARY KEY (id), ADD m int DEFAULT count_own()',
@@ -87,7 +91,7 @@ sub local_work_succeeds
 		q{SELECT pg_advisory_xact_lock(1), lo_unlink(lo_create(0))});
 	my $alone = join('; ', @statements, 'CALL commits()', 'VACUUM', 'CREATE INDEX CONCURRENTLY i ON own (n); DROP INDEX CONCURRENTLY i');
 	my $blocks = join('; ', map { "BEGIN; $_; COMMIT" } @statements);
-	foreach my $level ('read committed', 'repeatable read', 'serializable')
+	foreach my $level (@levels)
 	{
 		my $result = $node->query("SET default_transaction_isolation = '$level'; $alone; $blocks", timeout => 60);
 		ok($result->{ok}, "$state: local work succeeds in $level") or diag($result->{stderr});
@@ -111,23 +115,18 @@ sub run_behind
 	return $sqlstate eq '00000' ? (split /\n/, $session->output)[-2] : $sqlstate;
 }
 
-# ---- transaction_with_one_snapshot_waits_first_as_in_earlier_releases
-my $session = WaitingSession->new($node);
 my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
-is(run_behind($session, "$repeatable; SELECT FROM own_child; $one; COMMIT"),
-	$written, 'without quorum.independent, a transaction that begins with a local table needs no retry');
-$session->finish;
-$node->sql('ALTER SYSTEM SET quorum.independent = on; SELECT pg_reload_conf()');
-QuorumCluster::wait_until('the setting to take effect', sub { $node->sql('SHOW quorum.independent') eq 'on' });
 
 # ---- local_work_does_not_wait
 $node->sql('INSERT INTO child VALUES (1)');
 fall_behind();
-local_work_succeeds('on a lagging node');
+local_work_succeeds('on a lagging node', 'read committed');
+is($node->sql(q{SET default_transaction_isolation = 'repeatable read'; SELECT count(*) FROM quorum.status}, timeout => 60),
+	1, 'on a lagging node: quorum.status answers at any isolation level');
 resume();
 
 # ---- code_that_reaches_a_marked_table_sees_the_last_write
-$session = WaitingSession->new($node);
+my $session = WaitingSession->new($node);
 foreach my $sql (
 	'SELECT perhaps(true) FROM own WHERE id = 1',
 	'SELECT stable_read() FROM own WHERE id = 1',
@@ -147,6 +146,9 @@ foreach my $sql (
 	"PREPARE q AS $one; $repeatable; EXECUTE q; COMMIT",
 	"$repeatable READ ONLY; SELECT count(*) FROM pg_class; $one; COMMIT",
 	"$repeatable; SELECT pg_export_snapshot(); $one; COMMIT",
+	"$repeatable; SELECT FROM stamped WHERE n = WRITTEN; $one; COMMIT",
+	'SELECT hidden() FROM own WHERE id = 1',
+	"SET quorum.defer_read_barrier = off; SELECT mislabeled(id) FROM own WHERE id = 1; RESET ALL",
 	"SET quorum.defer_read_barrier = off; $repeatable; SELECT FROM copied; $one; COMMIT; RESET ALL")
 {
 	is(run_behind($session, $sql), $written, $sql) or diag($session->error);
@@ -156,21 +158,37 @@ $session->run('BEGIN; DECLARE c CURSOR FOR SELECT stable_read()');
 $leader->sql('UPDATE marked SET n = -1 WHERE id = 1');
 is($session->run('FETCH c; COMMIT'), $written, 'a cursor keeps the moment of its DECLARE');
 
-# ---- unforeseen_read_under_an_old_snapshot_fails_once
-foreach my $sql (
-	'SELECT hidden() FROM own WHERE id = 1',
-	"$parallel; SELECT hidden()",
-	"$repeatable; SELECT FROM stamped WHERE n = WRITTEN; $one")
-{
-	foreach my $attempt ('first', 'second')
-	{
-		my $own_session = WaitingSession->new($node);
-		is(run_behind($own_session, $sql), $attempt eq 'first' ? '40001' : $written, "$attempt attempt: $sql");
-		$own_session->finish;
-	}
-}
-$cluster->wait_applied;
-is($node->sql("$repeatable; SELECT FROM deferring LIMIT 0; $one; COMMIT"), $written, 'a snapshot that lacks nothing is good enough');
+# ---- read_under_an_old_snapshot_fails
+my $mislabeled = 'SELECT mislabeled(id) FROM own WHERE id = 1';
+is(run_behind($session, $mislabeled), '40001', "an IMMUTABLE function gets no stale row, attempt $_") foreach 1, 2;
+is($session->run($mislabeled), $written, 'a snapshot that lacks nothing is good enough');
+
+# ---- pruning_and_filter_share_a_snapshot
+$node->sql(qq{
+	CREATE FUNCTION held_read() RETURNS int LANGUAGE plpgsql STABLE
+		AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN ($one) % 2; END';
+	CREATE TABLE parity (odd int) PARTITION BY LIST (odd);
+	CREATE TABLE even PARTITION OF parity FOR VALUES IN (0);
+	CREATE TABLE odd PARTITION OF parity FOR VALUES IN (1);
+	INSERT INTO parity VALUES (0), (1)});
+my $holder = WaitingSession->new($node);
+my $before = $session->run('PREPARE pruned AS SELECT odd FROM parity WHERE odd = held_read(); EXECUTE pruned');
+$holder->run('SELECT pg_advisory_lock(1)');
+$session->send('EXECUTE pruned');
+QuorumCluster::wait_until('pruning to begin', sub { $node->sql('SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 });
+$leader->sql('UPDATE marked SET n = n + 1 WHERE id = 1');
+$holder->finish;
+$session->outcome;
+like($session->output, qr/\A$before\n/, 'a commit during partition pruning hides no row');
+
+# ---- waiting_planner_gives_way_to_a_migration
+fall_behind();
+$leader->sql('TRUNCATE emptied');
+$session->send('SELECT count(*) FROM emptied WHERE id < stable_read()');
+$session->wait_until_waiting_or_done;
+resume();
+is($session->outcome, '00000', 'a query whose planner waits is not aborted for its table lock');
+like($session->output, qr/\A0\n/, 'and sees the result');
 $session->finish;
 
 # ---- orphans_are_reported_until_they_are_gone
@@ -188,13 +206,14 @@ ok($leader->poll_query_until('postgres', "SELECT NOT EXISTS ($problems)"), 'the 
 # ---- local_work_needs_no_quorum
 $_->stop('immediate') foreach grep { $_ != $node } $cluster->nodes;
 QuorumCluster::wait_until('reads to fail', sub { !$node->query($one)->{ok} });
-local_work_succeeds('without a quorum');
-is($node->sql("$repeatable; SELECT perhaps(false); COMMIT"), -1, 'without a quorum: code that was expected to read goes on');
+$node->sql('ALTER FUNCTION count_own STABLE');
+local_work_succeeds('without a quorum', 'read committed', 'repeatable read', 'serializable');
+is($node->sql("$repeatable; SELECT perhaps(false); COMMIT"), -1, 'without a quorum: code that could read goes on');
 foreach my $sql (
 	'SELECT perhaps(true)', 'SELECT stable_read()', 'SELECT hidden()', "$parallel; SELECT stable_read()",
 	'INSERT INTO child VALUES (1)', 'INSERT INTO deferring VALUES (1)', "DO 'BEGIN PERFORM FROM marked; END'",
 	q{DO 'BEGIN COPY marked TO ''/dev/null''; END'}, "$repeatable; SELECT FROM own; $one", "$repeatable; SELECT perhaps(true)",
-	q{SELECT quorum.get('key')})
+	'INSERT INTO marked VALUES (1, 0)', q{SELECT quorum.get('key')})
 {
 	is($node->sqlstate($sql), '25006', "without a quorum: $sql");
 }
