@@ -69,6 +69,7 @@
 #include "schema/roles/peer_role_guard.h"
 #include "schema/single_tables/cascade.h"
 #include "schema/single_tables/local_keys.h"
+#include "schema/single_tables/restore_guard.h"
 #include "schema/types/type_oids.h"
 #include "schema/types/type_renumber.h"
 #include "transaction/capture/capture.h"
@@ -122,6 +123,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	worker_slots_utility,		/* around the steps that run a statement in their own way */
 	database_commands_utility,	/* may commit, so the later steps must have finished */
 	quarantine_utility,			/* rejects a quarantined table before any wait */
+	restore_guard_utility,
 	barrier_utility,			/* the read barrier; the snapshot is taken after it */
 	capture_direct_utility,		/* earlier changes must precede the statement in the log */
 	subscriptions_utility,		/* what it records follows the statement in the write set */
@@ -191,9 +193,10 @@ utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree,
 /* ---- queries ---- */
 
 static void (*const start_steps[]) (QueryCall *call) = {
-	writer_start,				/* these four have the same order as for utility statements */
+	writer_start,				/* these five have the same order as for utility statements */
 	idle_abort_start,
 	quarantine_start,
+	restore_guard_start,
 	barrier_start,
 	locks_start					/* inspects the plan after the server has initialized it */
 };

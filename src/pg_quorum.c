@@ -81,6 +81,7 @@
 #include "schema/extensions/applied_tables.h"
 #include "schema/relations/view_changes.h"
 #include "schema/roles/other_databases.h"
+#include "schema/single_tables/restore_guard.h"
 #include "schema/types/type_renumber.h"
 #include "tables/builder_queue.h"
 #include "tables/current_entry.h"
@@ -264,6 +265,7 @@ _PG_init(void)
 				 errmsg("pg_quorum must be loaded at server start"),
 				 errhint("Add pg_quorum to shared_preload_libraries and restart the server.")));
 
+	restore_guard_init();		/* before the prefix of its setting is reserved */
 	config_define_settings();
 	previous_shmem_request_hook = shmem_request_hook;
 	shmem_request_hook = request_hook;

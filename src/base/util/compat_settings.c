@@ -17,16 +17,22 @@ all_settings(int *count)
 #endif
 }
 
-struct config_bool *
-find_bool_setting(const char *name)
+struct config_generic *
+find_builtin_setting(const char *name, enum config_type type)
 {
 	int			count;
 	struct config_generic **settings = all_settings(&count);
 
 	for (int i = 0; i < count; i++)
-		if (strcmp(settings[i]->name, name) == 0 && settings[i]->vartype == PGC_BOOL)
-			return TYPED_SETTING(bool, settings[i]);
-	elog(ERROR, "the server has no Boolean setting \"%s\"", name);
+		if (strcmp(settings[i]->name, name) == 0 && settings[i]->vartype == type)
+			return settings[i];
+	elog(ERROR, "the server has no setting \"%s\" of the expected type", name);
+}
+
+struct config_bool *
+find_bool_setting(const char *name)
+{
+	return TYPED_SETTING(bool, find_builtin_setting(name, PGC_BOOL));
 }
 
 const char *

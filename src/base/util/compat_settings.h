@@ -39,6 +39,7 @@
 extern struct config_generic **all_settings(int *count);
 
 /* A built-in setting, which must exist. */
+extern struct config_generic *find_builtin_setting(const char *name, enum config_type type);
 extern struct config_bool *find_bool_setting(const char *name);
 
 extern const char *enum_setting_label(struct config_generic *setting, int value);

@@ -45,6 +45,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
+#include "base/util/compat_settings.h"
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_effects.h"
@@ -279,11 +280,26 @@ check_rename(const RenameStmt *statement)
 
 /* ---- restores ---- */
 
+/* The search path without the SET clauses of the functions that are running. */
+static const char *
+search_path_of_session(void)
+{
+	static const struct config_generic *setting = NULL;
+	const char *path = namespace_search_path;
+
+	if (setting == NULL)
+		setting = find_builtin_setting("search_path", PGC_STRING);
+	for (const GucStack *level = setting->stack; level != NULL; level = level->prev)
+		if (level->state == GUC_SAVE)
+			path = level->prior.val.stringval;
+	return path;
+}
+
 /* Each script of pg_dump and pg_restore begins with these settings. */
-static bool
+bool
 session_restores_dump(void)
 {
-	return !check_function_bodies && strcmp(namespace_search_path, "") == 0 && !am_apply_worker;
+	return !check_function_bodies && !am_apply_worker && search_path_of_session()[0] == '\0';
 }
 
 /*

@@ -10,4 +10,7 @@
 /* Is this one of the roles that CREATE EXTENSION creates, and the library finds by name? */
 extern bool is_extension_role(const char *name);
 
+/* Is the session running the output of pg_dump or pg_restore? */
+extern bool session_restores_dump(void);
+
 #endif							/* QUORUM_EXTENSION_GUARD_H */
