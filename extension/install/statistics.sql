@@ -5,7 +5,7 @@
 
 /* ---- counters ---- */
 
-CREATE FUNCTION quorum.node_counters_1_2(
+CREATE FUNCTION quorum.node_counters_1_5(
 	OUT transactions_committed bigint, OUT transactions_rejected bigint,
 	OUT transactions_refused bigint, OUT transactions_abandoned bigint,
 	OUT average_commit_wait interval, OUT bytes_proposed bigint, OUT entries_applied bigint,
@@ -15,9 +15,12 @@ CREATE FUNCTION quorum.node_counters_1_2(
 	OUT frames_sent bigint, OUT frames_received bigint, OUT first_held_index bigint,
 	OUT log_state_index bigint, OUT queue_wait_time float8, OUT quorum_wait_time float8,
 	OUT turn_wait_time float8, OUT journal_sync_time float8, OUT stats_reset timestamptz,
-	OUT transactions_throttled bigint, OUT throttle_wait_time float8)
-	AS 'MODULE_PATHNAME', 'quorum_node_counters_1_2' LANGUAGE C VOLATILE;
-COMMENT ON FUNCTION quorum.node_counters_1_2() IS 'internal: beneath the view quorum.stats';
+	OUT transactions_throttled bigint, OUT throttle_wait_time float8,
+	OUT reads_waited bigint)
+	AS 'MODULE_PATHNAME', 'quorum_node_counters_1_5' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.node_counters_1_5() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_counters_1_5() TO PUBLIC;
+COMMENT ON FUNCTION quorum.node_counters_1_5() IS 'internal: beneath the view quorum.stats';
 
 CREATE VIEW quorum.stats AS
 	SELECT transactions_committed, transactions_rejected, transactions_refused,
@@ -26,8 +29,8 @@ CREATE VIEW quorum.stats AS
 		   elections_started, ballots_won, journal_bytes, journal_syncs, frames_sent,
 		   frames_received, first_held_index, log_state_index, queue_wait_time, quorum_wait_time,
 		   turn_wait_time, journal_sync_time, stats_reset, transactions_throttled,
-		   throttle_wait_time
-	FROM quorum.node_counters_1_2();
+		   throttle_wait_time, reads_waited
+	FROM quorum.node_counters_1_5();
 REVOKE ALL ON quorum.stats FROM PUBLIC;
 GRANT SELECT ON quorum.stats TO PUBLIC;
 COMMENT ON VIEW quorum.stats IS
@@ -79,6 +82,8 @@ COMMENT ON COLUMN quorum.stats.stats_reset IS
 COMMENT ON COLUMN quorum.stats.transactions_throttled IS
 	'transactions whose COMMIT flow control has delayed (quorum.max_apply_lag)';
 COMMENT ON COLUMN quorum.stats.throttle_wait_time IS 'time by which it has delayed them';
+COMMENT ON COLUMN quorum.stats.reads_waited IS
+	'those of linearizable_reads that had to wait for a message from another node';
 
 /* Splits the commit latency into network and disk time, for each other node. */
 CREATE FUNCTION quorum.node_peers(

@@ -87,7 +87,7 @@ COMMENT ON COLUMN quorum.problems.description IS 'the problem in words';
 COMMENT ON COLUMN quorum.problems.detail IS 'the settings, files or objects concerned';
 COMMENT ON COLUMN quorum.problems.remedy IS 'what cures it';
 
-CREATE FUNCTION quorum.node_members_1_2(
+CREATE FUNCTION quorum.node_members_1_5(
 	OUT node_id int, OUT node_name text, OUT conninfo text, OUT is_voter bool, OUT is_leader bool,
 	OUT reachable bool, OUT accepted_index bigint, OUT applied_index bigint, OUT lag_entries bigint,
 	OUT last_contact timestamptz, OUT round_trip interval, OUT as_voter bool, OUT link_state text,
@@ -95,10 +95,13 @@ CREATE FUNCTION quorum.node_members_1_2(
 	OUT role text, OUT trouble text, OUT last_error text, OUT stopped_at_index bigint,
 	OUT blocked_by int, OUT lag_time interval, OUT journal_sync_time interval,
 	OUT leader_priority int, OUT version text, OUT server_version text, OUT reported_at timestamptz,
-	OUT apply_backlog interval, OUT joining bool, OUT join_progress text, OUT cluster_slots bool)
+	OUT apply_backlog interval, OUT joining bool, OUT join_progress text, OUT cluster_slots bool,
+	OUT holds_lease bool)
 	RETURNS SETOF record
-	AS 'MODULE_PATHNAME', 'quorum_node_members_1_2' LANGUAGE C VOLATILE ROWS 5;
-COMMENT ON FUNCTION quorum.node_members_1_2() IS 'internal: beneath the view quorum.nodes';
+	AS 'MODULE_PATHNAME', 'quorum_node_members_1_5' LANGUAGE C VOLATILE ROWS 5;
+REVOKE ALL ON FUNCTION quorum.node_members_1_5() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_members_1_5() TO PUBLIC;
+COMMENT ON FUNCTION quorum.node_members_1_5() IS 'internal: beneath the view quorum.nodes';
 
 CREATE VIEW quorum.nodes AS
 	SELECT node_name, conninfo, is_voter, as_voter, is_leader, reachable, accepted_index,
@@ -107,8 +110,8 @@ CREATE VIEW quorum.nodes AS
 		   lag_time, journal_sync_time, leader_priority, version, server_version, reported_at,
 		   apply_backlog, joining, join_progress, cluster_slots,
 		   (SELECT pg_catalog.array_agg(p.problem) FROM quorum.node_problems() AS p
-			WHERE p.node_name = m.node_name) AS problems
-	FROM quorum.node_members_1_2() AS m;
+			WHERE p.node_name = m.node_name) AS problems, holds_lease
+	FROM quorum.node_members_1_5() AS m;
 REVOKE ALL ON quorum.nodes FROM PUBLIC;
 GRANT SELECT ON quorum.nodes TO PUBLIC;
 COMMENT ON VIEW quorum.nodes IS
@@ -170,6 +173,8 @@ COMMENT ON COLUMN quorum.nodes.cluster_slots IS
 	'its setting quorum.cluster_slots, which should be the same on all nodes with tables';
 COMMENT ON COLUMN quorum.nodes.problems IS
 	'what would make it a poor leader, see quorum.problems; NULL if it reports nothing';
+COMMENT ON COLUMN quorum.nodes.holds_lease IS
+	'it reports a lease, under which its reads need no message; NULL without a recent report';
 
 /* The variant with fewer columns, which quorum.tables and quorum.checks use for the names. */
 CREATE FUNCTION quorum.node_members(

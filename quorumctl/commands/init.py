@@ -206,6 +206,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     wanted = _wanted_settings(server, local, node, aliases, report)
     if is_independent != independent.is_set_on(server):
         wanted[independent.SETTING] = "on" if is_independent else "off"
+    if is_independent and server.node_name is None and (arguments.restart or settings.need_restart(local, wanted)):
+        wanted.update({name: value for name, value in independent.FOR_NEW_CLUSTERS.items() if not server.setting(name)})
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
     access.allow_logins(server, login, nodes + aliases, report)

@@ -45,6 +45,7 @@
 #include "ipc/proposals/abandoned_commits.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
+#include "ipc/reads/read_lease.h"
 #include "ipc/reads/read_round.h"
 #include "ipc/services/lease_clock.h"
 #include "ipc/status/node_problems.h"
@@ -204,7 +205,6 @@ worker_transfer(uint32 node_id)
 	return !refused;
 }
 
-/* While a round is in flight the readers of the next one gather. */
 static void
 begin_read_round(void)
 {
@@ -370,6 +370,7 @@ time_to_deadline_ms(void)
 	uint64		deadline_ms = Min(worker.next_deadline_ms, now_ms + STATUS_INTERVAL_MS);
 
 	deadline_ms = Min(deadline_ms, reports_deadline_ms());
+	deadline_ms = Min(deadline_ms, read_round_deadline_ms());
 	if (worker.gathers_entries_since_ms != 0)
 		deadline_ms = Min(deadline_ms, apply_deadline_ms());
 	if (((worker.must_sync || syncing_probe_is_waiting()) && !worker.is_syncing) ||
@@ -415,6 +416,7 @@ one_turn(void)
 	paxos_set_performed(worker.core, pg_atomic_read_u64(&QuorumShmem->performed_ahead));
 	paxos_status(worker.core, worker_now_ms(), &status);
 	worker.leads = status.role == PAXOS_LEADER;
+	paxos_set_wants_lease(worker.core, status.has_quorum && read_lease_is_wanted(status.role != PAXOS_LEARNER));
 	members_note_role(status.role);
 	members_weigh_rumour(&status);
 	generation_weigh_claim(&status);

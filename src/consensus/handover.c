@@ -156,7 +156,8 @@ handover_before_exit(const PaxosStatus *status)
 	if (farewell_deadline_ms == 0 && !must_hand_over(status))
 		leave("");
 	if (farewell_deadline_ms == 0)
-		farewell_deadline_ms = now_ms + Min(2 * (uint64) quorum_election_timeout_ms, LONGEST_FAREWELL_MS);
+		farewell_deadline_ms = now_ms + quorum_read_lease_ms +	/* the followers' leases expire first */
+			Min(2 * (uint64) quorum_election_timeout_ms, LONGEST_FAREWELL_MS);
 	if (has_successor(status))
 		leave(" after handing the leadership over");
 	if (now_ms >= farewell_deadline_ms)

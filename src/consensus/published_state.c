@@ -70,7 +70,7 @@ published_state_update(const PaxosCore *core)
 	if (memcmp(&state, &published->state, sizeof(state)) == 0)
 		return;
 	publish(&state);
-	read_lease_publish(state.lease_until_ms, state.told_slot);
+	read_lease_publish(state.lease_until_ms, state.told_slot, Max(state.lease_until_ms, state.holds_until_ms));
 }
 
 void
@@ -78,7 +78,7 @@ published_state_withdraw(void)
 {
 	static const PaxosReadState nothing = {0};
 
-	read_lease_publish(0, 0);
+	read_lease_publish(0, 0, 0);
 	publish(&nothing);
 	pg_atomic_write_u64(&published->awaited_slot, 0);	/* the next log may be a shorter one */
 }

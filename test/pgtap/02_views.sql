@@ -18,7 +18,7 @@ SELECT is(pg_temp.shape_of('quorum.nodes'),
 	'link_state text, link_kind text, link_error text, link_since timestamp with time zone, newest_log_format integer, '
 	'role text, trouble text, last_error text, stopped_at_index bigint, blocked_by integer, lag_time interval, journal_sync_time interval, '
 	'leader_priority integer, version text, server_version text, reported_at timestamp with time zone, apply_backlog interval, '
-	'joining boolean, join_progress text, cluster_slots boolean, problems text[]', 'quorum.nodes');
+	'joining boolean, join_progress text, cluster_slots boolean, problems text[], holds_lease boolean', 'quorum.nodes');
 SELECT is(pg_temp.shape_of('quorum.problems'),
 	'node_name text, problem text, cannot_serve boolean, description text, detail text, remedy text', 'quorum.problems');
 SELECT is(pg_temp.shape_of('quorum.tables'),
@@ -30,7 +30,7 @@ SELECT is(pg_temp.shape_of('quorum.stats'),
 	'blockers_aborted bigint, linearizable_reads bigint, read_rounds bigint, elections_started bigint, ballots_won bigint, journal_bytes bigint, journal_syncs bigint, '
 	'frames_sent bigint, frames_received bigint, first_held_index bigint, log_state_index bigint, '
 	'queue_wait_time double precision, quorum_wait_time double precision, turn_wait_time double precision, journal_sync_time double precision, '
-	'stats_reset timestamp with time zone, transactions_throttled bigint, throttle_wait_time double precision', 'quorum.stats');
+	'stats_reset timestamp with time zone, transactions_throttled bigint, throttle_wait_time double precision, reads_waited bigint', 'quorum.stats');
 SELECT is(pg_temp.shape_of('quorum.peers'),
 	'node_name text, round_trips bigint, round_trip_time double precision, journal_syncs bigint, journal_sync_time double precision, '
 	'stats_reset timestamp with time zone', 'quorum.peers');

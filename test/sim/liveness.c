@@ -454,6 +454,13 @@ leader_fails_under_bulk(Sim *sim)
 	sim_advance(sim, sim->now + timeouts(sim, 1));
 	await_leader(sim, leader, PATIENCE_TIMEOUTS);
 	sim_network_heal(sim);
+
+	/*
+	 * Until the new leader's first heartbeat arrives, its voters still grant pre-votes, so the old
+	 * leader can win the role back.  The checks that follow need to know who has won.
+	 */
+	sim_advance(sim, sim->now + timeouts(sim, 2));
+	await_leader(sim, 0, PATIENCE_TIMEOUTS);
 	await_settled(sim, 0);
 }
 

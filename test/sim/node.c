@@ -15,6 +15,7 @@
  */
 #include "sim.h"
 
+#define FRAME_VERSION_OF_1_4 6
 #define FAR_SEQUENCE 4070		/* soon wraps round in tables of 4096, as if this start had proposed for a while */
 
 uint64_t
@@ -78,7 +79,7 @@ is_dead_worker(const Sim *sim, const SimNode *node)
 bool
 sim_node_has_lease(const Sim *sim, const SimNode *node)
 {
-	return node->read_state.leads && (node->alive || is_dead_worker(sim, node)) && sim_node_clock(sim, node) < node->read_state.lease_until_ms;
+	return (node->alive || is_dead_worker(sim, node)) && sim_node_clock(sim, node) < node->read_state.lease_until_ms;
 }
 
 /* Beside the loop, as the real host's stream backends do; false: the frame is for the core. */
@@ -135,13 +136,27 @@ sim_node_keep_busy(Sim *sim, SimNode *node, SimTime duration)
 
 /* ---- effects ---- */
 
+/* Such a node is bound by the leader's lease, but its frames neither ask for a share nor grant one. */
+static bool
+runs_1_4(const Sim *sim, const SimNode *node)
+{
+	return sim->seed % 5 == 1 && sim_mix(sim->seed + node->incarnation, node->id) % 3 == 0;
+}
+
+/* A fifth of the schedules have no follower leases.  In the others, a node's setting changes now and then. */
+static bool
+wants_lease(const Sim *sim, const SimNode *node)
+{
+	return sim->seed % 5 != 0 && sim_mix(sim->seed + sim->now / SIM_MS(2000), node->id) % 4 != 0;
+}
+
 /* What both understand; now and then less than that, as on a link that was made before one of them was upgraded. */
 static int
 frame_version(Sim *sim, const SimNode *from, const SimNode *to)
 {
 	if (from->is_old || to->is_old || (sim->faulty && sim_chance(sim, sim->plan.old_frame_chance)))
 		return PAXOS_OLDEST_FRAME_VERSION;
-	return PAXOS_FRAME_VERSION;
+	return runs_1_4(sim, from) || runs_1_4(sim, to) ? FRAME_VERSION_OF_1_4 : PAXOS_FRAME_VERSION;
 }
 
 static void
@@ -442,6 +457,7 @@ sim_node_wake(Sim *sim, SimNode *node)
 		return;
 	if (node->deadline <= sim->now && !step(sim, node, &tick, NULL))
 		return;
+	paxos_set_wants_lease(node->core, wants_lease(sim, node));
 	if (sim->plan.spare_delay_ms == 0)
 		paxos_set_awaited(node->core, node->delivered - node->delivered % 4);
 	else

@@ -66,13 +66,13 @@ example(PaxosMessageType type)
 				.entries = mixed_entries};
 		case PAXOS_MESSAGE_REPORT:
 			message = (PaxosMessage) {.type = type, .ballot = ballot, .accepted_slot = 8, .delivered_slot = 6, .incarnation = 4,
-				.round = 77, .sent_ms = UINT64_MAX, .lease_ms = 200, .performed_slot = 5, .range_count = 2};
+				.round = 77, .sent_ms = UINT64_MAX, .lease_ms = 200, .performed_slot = 5, .holder_ms = 900, .range_count = 2};
 			message.ranges[0] = (PaxosSlotRange) {10, 10};
 			message.ranges[1] = (PaxosSlotRange) {12, 20};
 			return message;
 		case PAXOS_MESSAGE_HEARTBEAT:
 			return (PaxosMessage) {.type = type, .ballot = ballot, .chosen_slot = 6, .round = 3, .sent_ms = 12345, .flag = true,
-				.serves = true, .lease_ms = 200, .performed_slot = 4};
+				.serves = true, .lease_ms = 200, .performed_slot = 4, .holder_ms = UINT64_MAX, .number = 4};
 		case PAXOS_MESSAGE_LEARN:
 			return (PaxosMessage) {.type = type, .ballot = ballot, .first_slot = 7, .entry_count = 3, .entries = mixed_entries};
 		case PAXOS_MESSAGE_FORWARD:
@@ -126,7 +126,7 @@ same_message(const PaxosMessage *a, const PaxosMessage *b)
 		a->sent_ms == b->sent_ms && a->number == b->number && a->read_index == b->read_index && a->flag == b->flag &&
 		a->serves == b->serves && a->lease_ms == b->lease_ms && a->performed_slot == b->performed_slot &&
 		a->range_count == b->range_count && memcmp(a->ranges, b->ranges, a->range_count * sizeof(PaxosSlotRange)) == 0 &&
-		same_entries(a, b);
+		a->holder_ms == b->holder_ms && same_entries(a, b);
 }
 
 /* Decodes from memory of exactly that size, so that a sanitizer sees a read past its end. */
@@ -426,6 +426,18 @@ configurations(void)
 	ok(paxos_config_decode(&back, buffer, sizeof(buffer)) == 0, "too many members are refused");
 }
 
+static void
+frames_of_1_4_have_no_follower_lease(PaxosMessageType type, size_t added_bytes)
+{
+	uint8_t		frame[512];
+	PaxosMessage message = example(type);
+	size_t		length = paxos_message_encode(&message, 6, frame, sizeof(frame));
+
+	message.holder_ms = message.number = 0;
+	ok(length + added_bytes == paxos_message_size(&message, 7) && decodes(frame, length) && same_message(&message, &decoded),
+	   "a frame of version 6 lacks only the follower lease");
+}
+
 int
 main(void)
 {
@@ -443,6 +455,8 @@ main(void)
 	positions_travel(PAXOS_MESSAGE_REPORT);
 	positions_travel(PAXOS_MESSAGE_HEARTBEAT);
 	leases_travel();
+	frames_of_1_4_have_no_follower_lease(PAXOS_MESSAGE_REPORT, 8);
+	frames_of_1_4_have_no_follower_lease(PAXOS_MESSAGE_HEARTBEAT, 16);
 	delivered_by_all_travels();
 	large_frames();
 	configurations();

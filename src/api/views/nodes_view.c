@@ -31,6 +31,7 @@
 PG_FUNCTION_INFO_V1(quorum_node_members);
 PG_FUNCTION_INFO_V1(quorum_node_members_1_1);
 PG_FUNCTION_INFO_V1(quorum_node_members_1_2);
+PG_FUNCTION_INFO_V1(quorum_node_members_1_5);
 
 #define LAGGING_MS 1000
 
@@ -365,6 +366,17 @@ put_columns_of_1_2(RowBuilder *row, const Picture *picture, uint32 node_id)
 		put_null(row);
 }
 
+static void
+put_columns_of_1_5(RowBuilder *row, const Picture *picture, uint32 node_id)
+{
+	const KnownNode *node = find_known(picture, node_id);
+
+	if (node != NULL && known_node_is_fresh(node))
+		put(row, BoolGetDatum(node->report.holds_lease));
+	else
+		put_null(row);
+}
+
 /* A row per member, in the columns of extension 1.<minor_version>. */
 static void
 return_members(FunctionCallInfo fcinfo, int minor_version)
@@ -382,6 +394,8 @@ return_members(FunctionCallInfo fcinfo, int minor_version)
 		put_row(&row, picture, &picture->status.members[i], minor_version >= 1);
 		if (minor_version >= 2)
 			put_columns_of_1_2(&row, picture, picture->status.members[i].node_id);
+		if (minor_version >= 5)
+			put_columns_of_1_5(&row, picture, picture->status.members[i].node_id);
 		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 	}
 }
@@ -404,5 +418,12 @@ Datum
 quorum_node_members_1_2(PG_FUNCTION_ARGS)
 {
 	return_members(fcinfo, 2);
+	return (Datum) 0;
+}
+
+Datum
+quorum_node_members_1_5(PG_FUNCTION_ARGS)
+{
+	return_members(fcinfo, 5);
 	return (Datum) 0;
 }

@@ -21,6 +21,7 @@
 PG_FUNCTION_INFO_V1(quorum_node_counters);
 PG_FUNCTION_INFO_V1(quorum_node_counters_1_1);
 PG_FUNCTION_INFO_V1(quorum_node_counters_1_2);
+PG_FUNCTION_INFO_V1(quorum_node_counters_1_5);
 PG_FUNCTION_INFO_V1(quorum_node_peers);
 PG_FUNCTION_INFO_V1(quorum_reset_stats);
 
@@ -149,14 +150,30 @@ quorum_node_counters_1_1(PG_FUNCTION_ARGS)
 	return row_datum(fcinfo, &row);
 }
 
+static void
+put_counters_1_2(RowBuilder *row)
+{
+	put_counters_1_1(row);
+	put_uint64(row, counted(&QuorumShmem->counters.transactions_throttled));
+	put_milliseconds(row, counted(&QuorumShmem->counters.throttle_wait_us));
+}
+
 Datum
 quorum_node_counters_1_2(PG_FUNCTION_ARGS)
 {
 	RowBuilder	row = {0};
 
-	put_counters_1_1(&row);
-	put_uint64(&row, counted(&QuorumShmem->counters.transactions_throttled));
-	put_milliseconds(&row, counted(&QuorumShmem->counters.throttle_wait_us));
+	put_counters_1_2(&row);
+	return row_datum(fcinfo, &row);
+}
+
+Datum
+quorum_node_counters_1_5(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+
+	put_counters_1_2(&row);
+	put_uint64(&row, counted(&QuorumShmem->counters.reads_waited));
 	return row_datum(fcinfo, &row);
 }
 

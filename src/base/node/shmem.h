@@ -119,6 +119,7 @@ typedef struct QuorumCounters
 	pg_atomic_uint64 payload_bytes_proposed;
 	pg_atomic_uint64 linearizable_reads;		/* statements that waited for a read index, and got it */
 	pg_atomic_uint64 read_rounds;				/* that the consensus worker began for them */
+	pg_atomic_uint64 reads_waited;				/* linearizable reads that had to ask for a round */
 } QuorumCounters;
 
 #define QUORUM_COUNTERS (sizeof(QuorumCounters) / sizeof(pg_atomic_uint64))

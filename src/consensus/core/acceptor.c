@@ -253,6 +253,7 @@ acceptor_on_heartbeat(PaxosCore *core, uint32_t from, const PaxosMessage *messag
 	if (!follow(core, from, message->ballot))
 		return;
 	lease_on_heartbeat(core, message);
+	follower_lease_on_heartbeat(core, message);
 	core->leader_chosen_slot = max_u64(core->leader_chosen_slot, message->chosen_slot);
 	core->leader_served_ms = message->serves ? core->now_ms : 0;
 	core->leader_tells_delivered = true;
@@ -275,14 +276,15 @@ void
 acceptor_reset_report(PaxosCore *core)
 {
 	core->report_slot = core->delivered_slot;
+	core->holds_until_ms = 0;
 	core->report_range_count = 0;
 	core->report_round = 0;
 	core->report_sent_ms = 0;
 	core->report_due = false;
 }
 
-static void
-advance_report_slot(PaxosCore *core)
+void
+acceptor_advance_report_slot(PaxosCore *core)
 {
 	core->report_slot = max_u64(core->report_slot, core->delivered_slot);
 	for (;;)
@@ -306,7 +308,7 @@ acceptor_send_report(PaxosCore *core)
 	if (core->leader_id == 0 || core->leader_id == core->settings.node_id)
 		return;
 	PAXOS_ASSERT(ballot_equal(core->leader_ballot, core->promised_ballot));
-	advance_report_slot(core);
+	acceptor_advance_report_slot(core);
 	report = core_new_message(core, PAXOS_MESSAGE_REPORT);
 	report->ballot = core->leader_ballot;
 	report->accepted_slot = core->report_slot;
@@ -317,6 +319,7 @@ acceptor_send_report(PaxosCore *core)
 	report->sent_ms = core->report_sent_ms;
 	report->lease_ms = lease_bound_for_ms(core, core->report_sent_ms);
 	report->performed_slot = core->performed_slot;
+	report->holder_ms = core->wants_lease ? core->now_ms : 0;
 	for (uint32_t i = 0; i < core->report_range_count; i++)
 		if (core->report_ranges[i].last > core->report_slot)
 			report->ranges[report->range_count++] = core->report_ranges[i];
@@ -375,7 +378,7 @@ acceptor_persisted(PaxosCore *core, uint64_t record_number)
 		if (promise->ballot.node_id == core->settings.node_id)
 			election_own_promise_durable(core);
 	}
-	advance_report_slot(core);
+	acceptor_advance_report_slot(core);
 	settle_acceptances(core);
 	learner_advance(core);
 	if (core->report_due)

@@ -11,6 +11,9 @@
  *	   know as chosen with another record;
  *	 - LEARN carries the value.
  *
+ * With three voters, a follower could infer from its own vote and the leader's that a slot is chosen.
+ * It must not: rule 13 of lease.c and rule 3 of follower_lease.c rely on the leader knowing first.
+ *
  * Invariants
  *	 1. Slots are delivered once, in order, without gaps; delivered_slot <= chosen_slot.
  *	 2. What is delivered is a function of the log alone, the `duplicate` flags included: they follow from the delivered ids.
@@ -71,7 +74,11 @@ learner_advance(PaxosCore *core)
 	for (;;)
 	{
 		entry = window_get(core, core->chosen_slot + 1);
-		if (entry == NULL || entry->value == NULL || !is_chosen(core, entry))
+		if (entry == NULL || entry->value == NULL)
+			break;
+		if (is_leader(core) && !entry->chosen && !follower_leases_allow(core, entry))
+			break;
+		if (!is_chosen(core, entry))
 			break;
 		core->chosen_slot++;
 		if (is_leader(core))

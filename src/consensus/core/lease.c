@@ -32,8 +32,8 @@
  *		ready, or once it is no longer a voter.  A sole voter's lease never ends.
  *	 9. Before it sends HAND_OVER, the leader ends its lease and releases all nodes.  If it then
  *		continues to lead, only replies to later heartbeats count.
- *	10. The leader itself may promise another ballot at any time: it steps down in the same step,
- *		which ends the lease.
+ *	10. The leader itself may promise another ballot unless it has shared its lease
+ *		(follower_lease.c).  It steps down in the same step, which ends the lease.
  *	11. The host publishes the end of a lease before it sends any message of that step
  *		(published_state.c).
  *	12. A reader reads the lease, then the index that goes with it, then the clock

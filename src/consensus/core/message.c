@@ -45,8 +45,9 @@ enum
 	FIELD_RANGES = 1 << 15,
 	FIELD_MARKS = 1 << 16,
 	FIELD_ENTRIES = 1 << 17,
-	FIELD_LEASE = 1 << 18,		/* these two behind the other numbers */
-	FIELD_PERFORMED = 1 << 19
+	FIELD_LEASE = 1 << 18,		/* these three after the other numbers */
+	FIELD_PERFORMED = 1 << 19,
+	FIELD_HOLDER = 1 << 20
 };
 
 static const uint32_t message_fields[PAXOS_MESSAGE_TYPE_END] = {
@@ -77,10 +78,16 @@ static const uint32_t message_fields_since_6[PAXOS_MESSAGE_TYPE_END] = {
 	[PAXOS_MESSAGE_HAND_OVER] = FIELD_SENT_MS
 };
 
+static const uint32_t message_fields_since_7[PAXOS_MESSAGE_TYPE_END] = {
+	[PAXOS_MESSAGE_REPORT] = FIELD_HOLDER,
+	[PAXOS_MESSAGE_HEARTBEAT] = FIELD_HOLDER | FIELD_NUMBER
+};
+
 static uint32_t
 fields_of(PaxosMessageType type, int frame_version)
 {
-	return message_fields[type] | (frame_version >= 6 ? message_fields_since_6[type] : 0);
+	return message_fields[type] | (frame_version >= 6 ? message_fields_since_6[type] : 0) |
+		(frame_version >= 7 ? message_fields_since_7[type] : 0);
 }
 
 bool
@@ -115,13 +122,14 @@ static const NumberField number_fields[] = {
 	{FIELD_READ_INDEX, offsetof(PaxosMessage, read_index)},
 	{FIELD_DURABLE, offsetof(PaxosMessage, durable_position)},
 	{FIELD_LEASE, offsetof(PaxosMessage, lease_ms)},
-	{FIELD_PERFORMED, offsetof(PaxosMessage, performed_slot)}
+	{FIELD_PERFORMED, offsetof(PaxosMessage, performed_slot)},
+	{FIELD_HOLDER, offsetof(PaxosMessage, holder_ms)}
 };
 
 #define NUMBER_FIELD_COUNT (sizeof(number_fields) / sizeof(number_fields[0]))
 
 /* Fields that may hold any 64-bit number: they are only echoed or compared. */
-#define FREE_FIELDS (FIELD_INCARNATION | FIELD_SENT_MS | FIELD_NUMBER | FIELD_DURABLE)
+#define FREE_FIELDS (FIELD_INCARNATION | FIELD_SENT_MS | FIELD_NUMBER | FIELD_DURABLE | FIELD_HOLDER)
 
 /* ---- writing ---- */
 

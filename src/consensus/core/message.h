@@ -23,6 +23,7 @@
  * Version 5 is that of the first release.  In version 6 HEARTBEAT and REPORT have lease_ms and performed_slot, behind all other numbers, and HAND_OVER has sent_ms.  Whoever sends a frame
  * names the version that its receiver understands; types that are the same in both are always taken in either.  The release marks a LEARN that it makes from its journal
  * as version 2, whoever receives it: that type, and no other, is taken in version 2 as well.
+ * In version 7 HEARTBEAT and REPORT have holder_ms as their last number, and HEARTBEAT has `number`.
  */
 #ifndef PAXOS_MESSAGE_H
 #define PAXOS_MESSAGE_H
@@ -138,6 +139,7 @@ struct PaxosMessage
 	PaxosSlot	read_index;
 	uint64_t	durable_position;	/* of the sender's journal, as its host counts */
 	uint64_t	lease_ms;
+	uint64_t	holder_ms;		/* the follower's clock: now (REPORT), or when the lease of its incarnation `number` ends (HEARTBEAT) */
 	PaxosSlot	performed_slot; /* of the sender, or (HEARTBEAT) the least of all that are heard: see paxos_set_performed */
 	bool		tells_lease;	/* it came in a frame that has lease_ms, or sent_ms in HAND_OVER: what stands there counts, 0 too */
 	bool		flag;

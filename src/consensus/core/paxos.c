@@ -129,6 +129,7 @@ next_deadline_ms(const PaxosCore *core)
 	deadline_ms = min_u64(deadline_ms, proposals_deadline(core));
 	deadline_ms = min_u64(deadline_ms, reads_deadline(core));
 	deadline_ms = min_u64(deadline_ms, lease_deadline(core));
+	deadline_ms = min_u64(deadline_ms, follower_leases_deadline(core));
 	deadline_ms = min_u64(deadline_ms, core->now_ms + MAX_IDLE_MS);
 	return max_u64(deadline_ms, core->now_ms);
 }
@@ -302,6 +303,7 @@ paxos_step(PaxosCore *core, const PaxosEvent *event, PaxosEffects *effects)
 			lease_tick(core);
 			election_tick(core);
 			flush(core);
+			follower_leases_expire(core);	/* last: a step must not teach what it delivers */
 			break;
 		case PAXOS_EVENT_FLUSH:
 			flush(core);

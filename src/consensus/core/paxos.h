@@ -44,7 +44,7 @@
 
 /* Of the frames that this build understands, and writes for those who do: see message.h. */
 #define PAXOS_OLDEST_FRAME_VERSION 5	/* of the release, extension 1.0 */
-#define PAXOS_FRAME_VERSION 6
+#define PAXOS_FRAME_VERSION 7
 
 typedef uint64_t PaxosSlot;		/* 1-based; 0 means none */
 
@@ -348,6 +348,9 @@ extern void paxos_status(const PaxosCore *core, uint64_t now_ms, PaxosStatus *st
 /* Takes part in elections and stays leader only while allowed; a node that cannot apply (P9) must not lead. Default true. */
 extern void paxos_set_may_lead(PaxosCore *core, bool may_lead);
 
+/* Asks for a share of the leader's lease (follower_lease.c).  Default false. */
+extern void paxos_set_wants_lease(PaxosCore *core, bool wants_lease);
+
 /*
  * How far this node has performed what it works off while it comes, before it has to; 0: there is nothing of the kind.  A number of the host's, of no meaning to
  * the core, which tells all members the least of these: who makes such work may go no faster than others do it.
@@ -418,7 +421,7 @@ typedef struct PaxosReadState
 	bool		answers;		/* false: silent, or nothing is published */
 	bool		leads;			/* in the promised ballot, and is ready */
 	PaxosBallot promised;
-	PaxosSlot	chosen_slot;	/* of a leader, else 0 */
+	PaxosSlot	chosen_slot;	/* of a leader or under a lease, else 0 */
 
 	/*
 	 * While this node's clock (that of PaxosEvent.now_ms) is before lease_until_ms, told_slot is a read index for whoever looks at both now, without asking anybody, and who
@@ -426,6 +429,7 @@ typedef struct PaxosReadState
 	 */
 	PaxosSlot	told_slot;
 	uint64_t	lease_until_ms;
+	uint64_t	holds_until_ms; /* a follower's lease, even while a write under way keeps lease_until_ms at 0 */
 	uint32_t	quorum_size;	/* and the voters, of a leader's configuration in force; else none */
 	uint32_t	voter_count;
 	uint32_t	voters[PAXOS_MAX_MEMBERS];

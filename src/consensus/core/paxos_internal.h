@@ -118,6 +118,18 @@ typedef struct HeldSlots
 	uint64_t	open_until_ms;	/* by then that one is to be chosen */
 } HeldSlots;
 
+/* The leader's record of a follower's lease (follower_lease.c). */
+typedef struct LeaseGrant
+{
+	uint64_t	holder_ms;		/* the peer's clock in its last REPORT; 0: it wants no lease */
+	uint64_t	incarnation;	/* to which that clock belongs */
+	PaxosSlot	reported_slot;	/* accepted, according to that REPORT */
+	uint64_t	asked_ms;		/* when the REPORT arrived */
+	uint64_t	until_ms;		/* by then all grants have expired; 0: they have */
+	PaxosSlot	slot;			/* accepted there at the last grant */
+	uint64_t	penalty_until_ms;
+} LeaseGrant;
+
 /* peers[i] is config.members[i]; the own entry is there as well, and unused but for its flags. */
 typedef struct Peer
 {
@@ -151,6 +163,7 @@ typedef struct Peer
 	PaxosSlot	announced_slot; /* chosen_slot as last sent to it */
 	uint64_t	announce_deadline_ms;	/* there is news for it since; 0: none */
 	HeldSlots	held;
+	LeaseGrant	grant;
 	uint64_t	round_answered; /* of heartbeats, and of probes between them */
 	uint64_t	answered_ms;	/* last message in this ballot */
 	uint64_t	excused_ms;		/* of the time since: this node was busy, and could not hear it */
@@ -174,6 +187,7 @@ typedef struct PendingRead
 	uint64_t	number;			/* own read sent to the leader: the request's number; 0: not sent */
 	uint64_t	round;			/* leader: the heartbeat round that confirms it; 0: none yet */
 	PaxosSlot	read_index;
+	PaxosSlot	lease_slot;		/* a holder's read needs no answer once this is chosen; 0: none */
 	uint64_t	deadline_ms;
 } PendingRead;
 
@@ -217,6 +231,12 @@ struct PaxosCore
 	PaxosBallot postponed_ballot;
 	PaxosSlot	postponed_first_slot;
 	PaxosSlot	postponed_resume_slot;
+
+	/* follower leases */
+	bool		wants_lease;
+	uint64_t	holds_until_ms; /* granted in leader_ballot */
+	uint64_t	granted_until_ms;	/* by this node, to anyone */
+	uint64_t	crowded_ms;		/* when this leader last had many open slots */
 
 	/* learner */
 	PaxosSlot	chosen_slot;
@@ -377,6 +397,7 @@ extern void acceptor_accept(PaxosCore *core, Slot *entry, PaxosBallot ballot, Pa
 extern void acceptor_persisted(PaxosCore *core, uint64_t record_number);
 extern bool acceptor_is_durable(const PaxosCore *core, const Slot *entry);
 extern void acceptor_reset_report(PaxosCore *core);
+extern void acceptor_advance_report_slot(PaxosCore *core);
 extern void acceptor_send_report(PaxosCore *core);
 extern void acceptor_refuse(PaxosCore *core, uint32_t to, PaxosBallot ballot, bool is_behind);
 
@@ -494,6 +515,16 @@ extern void lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *mes
 extern bool lease_release(PaxosCore *core);	/* before HAND_OVER is sent; true: those that are bound are to be told */
 extern void lease_take_up_again(PaxosCore *core);
 extern uint64_t lease_until_ms(const PaxosCore *core);	/* 0: no lease */
+
+/* ---- follower_lease.c ---- */
+extern void follower_lease_on_heartbeat(PaxosCore *core, const PaxosMessage *message);
+extern void follower_lease_fill_state(const PaxosCore *core, PaxosReadState *state);
+extern PaxosSlot follower_lease_read_index(const PaxosCore *core);	/* 0: no lease */
+extern void follower_lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message);
+extern void follower_lease_grant(PaxosCore *core, Peer *peer, PaxosMessage *heartbeat);
+extern bool follower_leases_allow(const PaxosCore *core, const Slot *entry);	/* may it count as chosen? */
+extern void follower_leases_expire(PaxosCore *core);
+extern uint64_t follower_leases_deadline(const PaxosCore *core);
 
 /* ---- read_probe.c ---- */
 extern bool read_state_is_quorum_with(const PaxosReadState *state, uint32_t node_id);	/* it leads, and the two are a majority, or the leader alone */

@@ -51,6 +51,7 @@ begin_peer(PaxosCore *core, Peer *peer)
 	peer->announced_slot = 0;
 	peer->announce_deadline_ms = 0;
 	peer->held = (HeldSlots) {0};
+	peer->grant = (LeaseGrant) {0};
 	peer->forwards_dropped = false;
 	peer->round_answered = 0;
 	peer->lease_until_ms = 0;
@@ -401,6 +402,7 @@ proposer_on_report(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 	proposer_note_answer(core, peer);
 	note_round_trip(core, peer, message->sent_ms);
 	lease_on_report(core, peer, message);
+	follower_lease_on_report(core, peer, message);
 	peer->performed_slot = message->performed_slot;
 	vote_range(core, peer_index(core, peer), peer->voted_slot + 1, peer->accepted_slot);
 	peer->voted_slot = max_u64(peer->voted_slot, peer->accepted_slot);
@@ -610,6 +612,7 @@ send_heartbeat(PaxosCore *core, Peer *peer, bool wants_answer)
 	heartbeat->delivered_slot = proposer_delivered_by_all(core);
 	heartbeat->lease_ms = lease_wanted_ms(core);
 	heartbeat->performed_slot = proposer_performed_by_all(core);
+	follower_lease_grant(core, peer, heartbeat);
 	add_marks(core, heartbeat);
 	core_send(core, peer->node_id, heartbeat);
 	note_announced(core, peer);

@@ -17,6 +17,7 @@ void
 paxos_read_state(const PaxosCore *core, PaxosReadState *state)
 {
 	memset(state, 0, sizeof(*state));
+	follower_lease_fill_state(core, state);
 	state->node_id = core->settings.node_id;
 	state->answers = core->started && !core->is_silent;
 	state->promised = core->promised_ballot;

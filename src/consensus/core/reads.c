@@ -102,7 +102,7 @@ reads_on_event(PaxosCore *core, uint64_t read_id)
 		give_result(core, read_id, true, core->chosen_slot);
 		return;
 	}
-	add_read(core, read_id, 0);
+	add_read(core, read_id, 0)->lease_slot = follower_lease_read_index(core);
 	if (is_leader(core) && core->is_ready && config_quorum_size(core) == 1)
 	{
 		core->heartbeat_round++;
@@ -354,11 +354,11 @@ static void
 ask_leader(PaxosCore *core)
 {
 	uint64_t	last_number = 0;
-	int			repeated = 0;
 
 	if (core->now_ms >= core->read_resend_ms)
 	{
-		for (size_t i = 0; i < core->reads.count && repeated < MAX_REQUESTS_REPEATED; i++)
+		/* The newest are repeated, because the host can give their index to all earlier readers. */
+		for (size_t i = core->reads.count - min_u64(core->reads.count, MAX_REQUESTS_REPEATED); i < core->reads.count; i++)
 		{
 			uint64_t	number = pending(core)[i].number;
 
@@ -366,7 +366,6 @@ ask_leader(PaxosCore *core)
 				continue;
 			send_request(core, number);
 			last_number = number;
-			repeated++;
 		}
 		core->read_resend_ms = core->now_ms + core->settings.resend_interval_ms;
 	}
@@ -378,11 +377,28 @@ ask_leader(PaxosCore *core)
 	ask_for_first_time(core, core->read_number);
 }
 
+/* A holder's read that met a write ends when that is chosen, unless the leader answers first. */
+static void
+answer_under_lease(PaxosCore *core)
+{
+	size_t		done = 0;
+
+	while (done < core->reads.count && pending(core)[done].lease_slot != 0 &&
+		   pending(core)[done].lease_slot <= core->chosen_slot)
+	{
+		give_result(core, pending(core)[done].read_id, true, pending(core)[done].lease_slot);
+		done++;
+	}
+	if (done > 0)
+		remove_first(core, done);
+}
+
 void
 reads_flush(PaxosCore *core)
 {
 	size_t		expired = 0;
 
+	answer_under_lease(core);
 	while (expired < core->reads.count && pending(core)[expired].deadline_ms <= core->now_ms)
 		answer(core, &pending(core)[expired++], false);
 	if (expired > 0)

@@ -71,7 +71,7 @@ is_outside_quorum(const PaxosCore *core, const Peer *peer)
 static bool
 may_wait(const PaxosCore *core, const Peer *peer)
 {
-	return core->spare_delay_ms > 0 && core->now_ms >= core->thrifty_from_ms &&
+	return core->spare_delay_ms > 0 && core->now_ms >= core->thrifty_from_ms && peer->grant.until_ms == 0 &&
 		core->barrier_slot == 0 && peer->next_send_slot < core->next_slot &&
 		core->next_slot - peer->next_send_slot < HELD_SLOTS &&
 		peer->next_send_slot > core->large_slot && is_outside_quorum(core, peer);

@@ -92,8 +92,8 @@ transfer_on_event(PaxosCore *core, uint32_t target_id)
 		return;
 	}
 	core->transfer_to = target->node_id;
-	core->transfer_deadline_ms = core->now_ms + core->settings.election_timeout_ms;
-	core->hand_over_ms = core->now_ms;
+	core->hand_over_ms = max_u64(core->now_ms, core->granted_until_ms);	/* follower_lease.c, rule 4 */
+	core->transfer_deadline_ms = core->hand_over_ms + core->settings.election_timeout_ms;
 	core->send_due = true;
 	thrifty_pause(core);		/* the target is to have all */
 }

@@ -24,7 +24,7 @@
 
 /*
  * Versions of the handshake.  Who speaks version 5 understands frames of version 6 (core/message.h) and log format 3 (base/node/log_format.h), who speaks version 4 only
- * frames of version 5 and log format 2.  Versions 6 to 9 differ from 5 only in that they announce log formats 4 to 7.
+ * frames of version 5 and log format 2.  Versions 6 to 9 announce log formats 4 to 7, and version 9 also frames of version 7.
  * Whoever connects offers the newest that it knows, and the next older one if that is refused with 08P01; whoever is connected to takes each that it knows.
  */
 #define TRANSPORT_OLDEST_VERSION 4	/* of the release, extension 1.0 */
@@ -32,7 +32,7 @@
 #define TRANSPORT_NEWEST_VERSION 9
 #endif
 #define TRANSPORT_LOG_FORMAT(version) ((version) - 2)	/* the newest that whoever speaks that version understands */
-#define TRANSPORT_FRAME_VERSION(version) ((version) >= 5 ? 6 : 5)	/* the same */
+#define TRANSPORT_FRAME_VERSION(version) ((version) >= 9 ? 7 : (version) >= 5 ? 6 : 5)	/* the same */
 
 /*
  * A member refuses the link of a node that was removed with this SQLSTATE, and nothing else has it.  The members are the log's and node ids are

@@ -43,14 +43,16 @@ typedef struct ReaderList
 	int			tail;
 } ReaderList;
 
+#define OVERLAP_MS 5			/* a round that takes longer does not hold up the next */
 #define RESTART_MS 2000			/* the postmaster starts a worker again after a second, and it reads its journal */
 
 typedef struct ReadRounds
 {
 	slock_t		mutex;
 	uint64		next_round;		/* whoever asks now is answered by it */
-	bool		in_flight;		/* round next_round - 1 */
-	bool		wants_news;		/* round next_round is to be made though nobody may wait for its index */
+	bool		in_flight;		/* round next_round - 1, for up to OVERLAP_MS */
+	uint64		began_ms;		/* of that round; only the consensus worker uses it */
+	bool		is_wanted;		/* round next_round */
 	ReaderList	asked;			/* in the order of their rounds */
 	ReaderList	applying;
 	pg_atomic_uint64 lowest_awaited;	/* UINT64_MAX: nobody waits */
@@ -196,7 +198,8 @@ read_round_ask(void)
 
 	SpinLockAcquire(&rounds->mutex);
 	unlink_reader(MyBackendId);
-	must_wake = rounds->asked.head == NOBODY && !rounds->in_flight; /* else the worker knows that there is more to do */
+	must_wake = !rounds->is_wanted && !rounds->in_flight;	/* else the worker will look anyway */
+	rounds->is_wanted = true;
 	reader->latch = MyLatch;
 	reader->round = rounds->next_round;
 	reader->index = 0;
@@ -210,7 +213,7 @@ void
 read_round_ask_for_news(void)
 {
 	SpinLockAcquire(&rounds->mutex);
-	rounds->wants_news = true;
+	rounds->is_wanted = true;
 	SpinLockRelease(&rounds->mutex);
 	shmem_wake_consensus();
 }
@@ -293,7 +296,13 @@ read_round_note_catalog_change(bool is_of_worker)
 bool
 read_round_is_wanted(void)
 {
-	return (*(volatile int *) &rounds->asked.head != NOBODY || *(volatile bool *) &rounds->wants_news) && !*(volatile bool *) &rounds->in_flight;
+	return *(volatile bool *) &rounds->is_wanted && !*(volatile bool *) &rounds->in_flight;
+}
+
+uint64
+read_round_deadline_ms(void)
+{
+	return rounds->in_flight ? rounds->began_ms + OVERLAP_MS : PG_UINT64_MAX;
 }
 
 bool
@@ -301,13 +310,20 @@ read_round_begin(uint64 *number)
 {
 	bool		begun = false;
 
+	if (rounds->in_flight && monotonic_ms() >= read_round_deadline_ms())
+	{
+		SpinLockAcquire(&rounds->mutex);
+		rounds->in_flight = false;
+		SpinLockRelease(&rounds->mutex);
+	}
 	if (!read_round_is_wanted())
 		return false;
+	rounds->began_ms = monotonic_ms();
 	SpinLockAcquire(&rounds->mutex);
 	if (read_round_is_wanted())
 	{
 		*number = rounds->next_round++;
-		rounds->wants_news = false;
+		rounds->is_wanted = false;
 		rounds->in_flight = begun = true;
 	}
 	SpinLockRelease(&rounds->mutex);

@@ -9,7 +9,8 @@
  *	 APPLYING	the index is applied -> DONE
  *	 DONE, FAILED	the backend's next question
  *
- * All that ask while a round is in flight share the next one.
+ * All that ask while a round is in flight share the next one.  That begins after a few milliseconds at
+ * the latest, so over a long link rounds overlap.  A round also answers the readers of earlier ones.
  *
  * Invariants
  *	 1. A round answers only those who had asked before the worker began it.
@@ -78,7 +79,10 @@ extern void read_round_reset(void);
 /* A hint: is there somebody whom no round has been begun for? */
 extern bool read_round_is_wanted(void);
 
-/* One round at a time: begins one if somebody wants it; the number is the id of the core's read. */
+/* When the round in flight stops holding up the next. */
+extern uint64 read_round_deadline_ms(void);
+
+/* Begins a round if somebody wants it; the number is the id of the core's read. */
 extern bool read_round_begin(uint64 *number);
 extern void read_round_finish(uint64 number, bool ok, uint64 read_index);
 

@@ -22,6 +22,7 @@
 #include "ipc/apply/resync_state.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/proposals/turn.h"
+#include "ipc/reads/read_lease.h"
 #include "ipc/reads/read_round.h"
 #include "ipc/status/known_nodes.h"
 
@@ -301,6 +302,7 @@ make_own_report(NodeReport *report)
 	report->server_version = PG_VERSION_NUM;
 	report->leader_priority = known->leader_priority;
 	report->has_cluster_slots = quorum_cluster_slots;
+	report->holds_lease = read_lease_is_held();
 	report->chosen_index = turn_chosen_index();
 	report->has_applied_index = turn_is_initialised();
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;

@@ -291,6 +291,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->proof, 1);
 	put(cursor, report->blocked_group, 8);
 	put_streams(cursor, report);
+	put(cursor, report->holds_lease ? 1 : 0, 1);
 }
 
 static void
@@ -341,6 +342,9 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	report->proof = (CommitProof) get_limited(cursor, PROOF_GIVEN);
 	report->blocked_group = get(cursor, 8);
 	get_streams(cursor, report);
+	if (cursor->at == cursor->end)	/* release 1.4 ends here */
+		return;
+	report->holds_lease = get(cursor, 1) != 0;
 }
 
 /* ---- frames ---- */

@@ -138,6 +138,8 @@ typedef struct NodeReport
 	bool		lists_streams;	/* false: release 1.3 or older, which has only streamed_index */
 	int			stream_count;
 	ReportedStream streams[REPORT_MAX_STREAMS];
+
+	bool		holds_lease;	/* release 1.4 does not report it */
 } NodeReport;
 
 static inline bool

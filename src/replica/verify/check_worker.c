@@ -34,6 +34,7 @@
 #include "utils/wait_event.h"
 
 #include "base/catalog/instance.h"
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/table_health.h"
 #include "base/node/check_job.h"
 #include "base/node/config.h"
@@ -47,6 +48,7 @@
 #include "base/util/worker_step.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
+#include "ipc/reads/read_lease.h"
 #include "ipc/status/clone_wait.h"
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
@@ -525,6 +527,14 @@ schedule_visits(void)
 }
 
 static void
+note_independence(void)
+{
+	StartTransactionCommand();
+	read_lease_note_independent(!database_is_replicated());
+	CommitTransactionCommand();
+}
+
+static void
 check_loop(MemoryContext loop_context)
 {
 	bool		lost_are_noted = false;
@@ -540,6 +550,7 @@ check_loop(MemoryContext loop_context)
 		MemoryContextSwitchTo(loop_context);
 		MemoryContextReset(loop_context);
 		forget_earlier_log(&lost_are_noted);
+		(void) try_to(note_independence);
 		if (check_job_get(&job))
 			try_job(&job);
 		if (may_propose())

@@ -125,6 +125,8 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		wait_a_moment(CHECK_INTERVAL_MS, WAIT_READ);
 		has_waited = true;
 	}
+	if (!has_index)
+		pg_atomic_fetch_add_u64(&QuorumShmem->counters.reads_waited, 1);
 	begin_read();
 	return true;
 }

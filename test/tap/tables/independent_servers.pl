@@ -66,6 +66,7 @@ $n1->sql(q{SELECT quorum.set_writes('leader')});
 is_refused($n2, [ $n2->join_through($n1), '--logical' ], qr/set_writes\('any'\)/, 'a join in single-primary mode');
 $n1->sql(q{SELECT quorum.set_writes('any')});
 $n2->ctl_is([ $n2->join_through($n1), '--logical' ], 0, qr/n2 is a learner until/, 'join --logical');
+is($_->sql('SHOW quorum.read_lease'), '500ms', 'independent servers get the longest lease') foreach $n1, $n2;
 is($n2->sql('SHOW shared_preload_libraries'), 'pg_quorum', "the member's other libraries are not taken over");
 is_refused($n1, \@init, qr/Add --no-adopt/, 'an adoption');
 

@@ -428,6 +428,10 @@ foreach my $survivor ($leader, $second)
 
 # ---- reads_share_rounds
 ($follower) = $cluster->followers;
+$follower->sql('ALTER SYSTEM SET quorum.follower_lease = off');
+$follower->reload;
+QuorumCluster::wait_until('the lease to end',
+	sub { $follower->sql('SELECT holds_lease FROM quorum.nodes JOIN quorum.status USING (node_name)') eq 'f' });
 $follower->sql($one);    # its counters count from its start
 my ($reads, $rounds) = split(/\|/, $follower->sql('SELECT linearizable_reads, read_rounds FROM quorum.stats'));
 cmp_ok($reads, '>', 0, 'reads are counted');
