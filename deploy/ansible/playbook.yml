@@ -163,7 +163,8 @@
         # The cluster still lists a host that was reinstalled.
         replace: >-
           {{ [] if pg_quorum_node.is_member else
-             ['--rebuild'] if pg_quorum_node.name in members | map(attribute='node_name') else
+             ['--rebuild'] + (['--delete-local-data'] if pg_quorum_replace_data | default(false) | bool else [])
+             if pg_quorum_node.name in members | map(attribute='node_name') else
              ['--replace-data'] }}
 
         # A member gets only the options that say which role it is to end up with.

@@ -206,7 +206,7 @@ def warn_of_differences(server: Server, cluster: Cluster, database: str, report:
     """For a data node that has joined.  It may not have written the stored rules yet, so they do not count."""
     try:
         with server.connect(database) as local:
-            ours = None if independent.is_set_in(local) else client_rules.read(local)
+            ours = None if independent.has_own_clients(local) else client_rules.read(local)
         theirs, members = ours and cluster.on_leader(client_rules.read), cluster.members()
     except Failure as failure:
         report.warn(f"could not compare the login rules with the leader's: {failure}")

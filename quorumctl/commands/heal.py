@@ -156,19 +156,24 @@ class Rebuild(KeepingJoin):
         if self.plan.is_main_process and (self.plan.is_witness or self.plan.is_learner):
             raise Refused('after the restart of the container, "run" would make this node a voter with data')
 
-    def _report_losses(self, members: list[Row]) -> None:
+    def _check_own_data(self, members: list[Row], has_room: bool) -> bool:
         """On every run, because the old server may have been started and used since the last one."""
         server = self.server
         if staging.has_data_aside(server.data) and not self._has_old_data():
-            return  # the present data is only a clone that has failed
+            return False  # the present data is only a clone that has failed
         if not server.is_running():
             if not self.report.step("start the old server, to examine its data"):
-                return
+                return False
             server.start()
         with _connect(server) as local:
             if found := old_data.only_here(server, local):
-                raise Refused("only this node has " + ", ".join(found), "Save it and drop it. " + BY_HAND)
+                raise old_data.refusal(found, "Save it and drop it. To DELETE it, use "
+                                       f'"quorumctl join --rebuild {old_data.OPTION}".')
             identifier.check_unused(server, local)
+        return False
+
+    def _report_losses(self, members: list[Row]) -> None:
+        """There are none."""
 
     def _remove_old_node(self) -> None:
         # The checks have taken a while, in which the node may have recovered or another may have failed.
@@ -270,8 +275,9 @@ class Heal:
 
     def _make_plan(self) -> Plan:
         server, name = self.server, self.server.node_name or ""
-        independent.refuse_deletion(server)
         with _connect(server) as local:
+            if independent.is_independent(local):  # a library before 1.5 may ask for a clone all the same
+                raise Refused("this is an independent server", independent.HOW_TO_REJOIN)
             archive_mode = local.setting("archive_mode")
             known = [row[0] for row in local.run("SELECT conninfo FROM quorum.nodes WHERE node_name <> %s", name)]
             members = self._members(known or list(map(db.format_conninfo, other_clusters.stored_members(server))),

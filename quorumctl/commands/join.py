@@ -102,7 +102,8 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
             self._undo.run()
         if not self._has_final_data:
             return
-        if self._mark().get("name") and not self._mark().get("is_new") and not independent.is_set_on(server):
+        if self._mark().get("name") and not self._mark().get("is_new") and not (
+                self._is_independent or independent.is_set_on(server)):
             failure.hint = f"{failure.hint} If this copy is unusable, {deletion_hint('--rebuild')}".lstrip()
         if staging.has_data_aside(server.data):
             self.report.warn(f'the old data is kept in "{server.data / staging.OLD}"')

@@ -204,7 +204,7 @@ class Departure:
             members = cluster.members()
             is_removed = clusters.status_of(local)["role"] == "removed"
             is_last = not is_removed and [m["node_name"] for m in members] == [cluster.entry_name]
-            if not is_last and not self.arguments.writable and independent.is_set_in(local):
+            if not is_last and not self.arguments.writable and independent.has_own_clients(local):
                 raise Refused(f'database "{self.database}" would become read-only, including its local tables',
                               "Add --writable. Writes to the tables that were replicated then stay on this server.")
             if is_last:

@@ -13,7 +13,7 @@ from typing import NamedTuple, Optional
 
 from ..base import db, files
 from ..base.db import Connection, Row
-from ..base.errors import Exit, Failure, Refused, Unreachable
+from ..base.errors import Exit, Failure, Refused, Unreachable, UsageError
 from ..base.report import Report
 from ..data import old_data, staging
 from ..membership import cluster_lock, discovery, other_clusters, voters
@@ -84,10 +84,13 @@ class Recovery:
         self.server = servers.find(arguments, may_be_new=True)
         self.server.lock()
         self.plan = self.server.data / PLAN
+        self.is_independent = False
 
     def _survey(self, cluster: Cluster, nodes: cluster_lock.Members) -> list[Survivor]:
         survivors = []
-        for name, node in nodes.answering.items():
+        answering = dict(nodes.answering)
+        answering.setdefault(cluster.entry_name, cluster.entry)  # a removed node does not list itself
+        for name, node in answering.items():
             status = clusters.status_of(node)
             if name == cluster.entry_name or (status["node_name"] == name and
                                               other_clusters.cluster_id(node) in (None, self.server.cluster_id)):
@@ -188,7 +191,7 @@ class Recovery:
                 with best.node.another() as node:
                     node.run("SELECT quorum.force_new_cluster(accept_data_loss => true)")
                 others = [each.name for each in survivors if each is not best]
-                then = ("call quorum.rejoin_cluster() on them" if independent.is_set_on(self.server) else
+                then = ("call quorum.rejoin_cluster() on them" if self.is_independent else
                         "with --rebuild, which DELETES their data")
                 self.report.say(f"{best.name} accepts writes, and has the only copy. " + (
                     f"Run this command on {', '.join(others)} to see what only they have, and then {then}."
@@ -213,6 +216,7 @@ class Recovery:
         given = self.arguments
         options = options + [f"--{name}={getattr(given, name)}" for name in
                              ("cluster", "pgdata", "bindir", "log", "username") if getattr(given, name)]
+        options += [old_data.OPTION] if given.delete_local_data else []
         code = join.join(given.parse(["join", *options, *(["--dry-run"] if given.dry_run else [])]),
                          self.report)
         if not given.dry_run:
@@ -221,6 +225,8 @@ class Recovery:
 
     def run(self) -> Exit:
         server, report = self.server, self.report
+        if self.arguments.delete_local_data and not self.arguments.rebuild:
+            raise UsageError(f"{old_data.OPTION} needs --rebuild")
         is_joining = (server.node_name is None or staging.is_begun(server.data)
                       or staging.is_ready(server.data) or staging.read_mark(server.data) is not None)
         if self.plan.exists() and is_joining and self.arguments.rebuild:
@@ -230,7 +236,7 @@ class Recovery:
         if server.node_name is None:
             raise Refused(f'"{server.data}" is not a member of a cluster',
                           "Add --rebuild to finish its join." if self.plan.exists() else "")
-        if self.arguments.rebuild and independent.is_set_on(server):
+        if self.arguments.rebuild and not self.arguments.delete_local_data and independent.is_set_on(server):
             raise Refused("--rebuild would delete the local data of an independent server",
                           "Omit the option. The command then says how to continue.")
         if not server.is_running():
@@ -246,6 +252,7 @@ class Recovery:
         def attempt() -> tuple[Optional[Row], int]:
             with server.connect(database) as local:
                 try:
+                    self.is_independent = independent.is_independent(local)
                     return self._find_or_force(Cluster(local, {"passfile": str(server.passfile)}))
                 except (NotLost, Unreachable, Refused):
                     raise
@@ -261,7 +268,7 @@ class Recovery:
             if "survivor" not in report.result:
                 report.say(f"{server.node_name} is a member of a cluster that has a quorum.")
             return Exit.OK
-        if independent.is_set_on(server):
+        if self.is_independent and not self.arguments.rebuild:
             report.warn(f"the cluster goes on without {server.node_name}, whose replicated tables may have rows "
                         f"that no other node has. Save those. {independent.HOW_TO_REJOIN}")
             return Exit.OK if report.dry_run else Exit.DEGRADED

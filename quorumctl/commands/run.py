@@ -278,7 +278,8 @@ class Run:
         elif may_delete and not self._is_empty() and (plan := heal.Plan.read(self.server)):
             function = functools.partial(_join_for_heal, plan)
         self._call("join", f"--via={db.format_conninfo(donor.via)}",
-                   *(["--rebuild"] if may_delete else []), *(["--logical"] if is_logical else []),
+                   *(["--rebuild"] if may_delete else []), *([old_data.OPTION] if may_delete and stage else []),
+                   *(["--logical"] if is_logical else []),
                    *(f"--set={name}={value}" for name, value in given.items()), function=function)
 
     def _is_formed(self, stage: str) -> bool:

@@ -6,6 +6,7 @@ The directory itself stays, because it may be a mount point.  The new data is cr
   quorumctl.ready/    is complete; its entries are being moved up
   quorumctl.keep      a file that says that the old data is to be kept, and is still in its place
   quorumctl.old/      the old data, from then until the node has joined
+  pgsql_tmp_old_data_TIME/  the same afterwards, if it may be the only copy; base backups skip such a name
   quorumctl.joining   a file that marks the data as that of a node whose join is not finished;
                       until it is a member, its server refuses linearizable reads
 
@@ -21,6 +22,7 @@ is quorumctl's own work and not known to be unusable.  "is_healing" says that he
 import json
 import re
 import shutil
+import time
 from pathlib import Path
 from typing import Any, Iterable, Optional
 
@@ -28,6 +30,9 @@ from ..base import files
 
 NEW, READY, MARK = "quorumctl.new", "quorumctl.ready", "quorumctl.joining"
 KEEP, OLD = "quorumctl.keep", "quorumctl.old"
+
+# The text of KEEP, and later a file in OLD, if only the operator may delete the old data.
+FOR_GOOD = "quorumctl.keep_for_good"
 
 # postmaster.opts is not among them: it has the server's command line.
 DATA = re.compile(
@@ -73,6 +78,11 @@ def is_empty(data: Path) -> bool:
              if entry.suffix not in (".crt", ".key", ".pem", ".crl", ".log")}
     return bool(names & {NEW, "postgresql.conf", "postmaster.opts"}) or all(
         name.endswith(".conf") for name in names - {"conf.d", "log", "lost+found", "pg_wal", KEEP, OLD})
+
+
+def control_file(data: Path) -> bytes:
+    path = data / "global" / "pg_control"
+    return path.read_bytes() if path.exists() else b""
 
 
 def tablespace_directories(data: Path) -> list[Path]:
@@ -166,6 +176,8 @@ def complete(data: Path) -> None:
 
 def _move_old_aside(data: Path) -> None:
     (data / OLD).mkdir(mode=0o700, exist_ok=True)
+    if files.read(data / KEEP) == FOR_GOOD:
+        files.write(data / OLD / FOR_GOOD, "")
     files.write(data / OLD / files.AUTO_CONF, files.read(data / files.AUTO_CONF))
     for directory in tablespace_directories(data):
         # It keeps its name below OLD, so that it is clear how to move it back.
@@ -231,12 +243,32 @@ def move_old_back(data: Path) -> None:
 
     # No server may start before all of its files are back.
     for entry in _entries(data / OLD):
-        if entry.name != "PG_VERSION":
+        if entry.name not in ("PG_VERSION", FOR_GOOD):
             entry.rename(data / entry.name)
     files.sync_directory(data)
     (data / OLD / "PG_VERSION").rename(data / "PG_VERSION")
+    (data / OLD / FOR_GOOD).unlink(missing_ok=True)
     (data / OLD).rmdir()
     files.sync_directory(data)
+
+
+def keep_for_good(data: Path) -> None:
+    assert (data / KEEP).exists()
+    files.write(data / KEEP, FOR_GOOD)
+
+
+def is_kept_for_good(data: Path) -> bool:
+    return (data / OLD / FOR_GOOD).exists()
+
+
+def retire_set_aside(data: Path) -> list[Path]:
+    """Gives the old data a name that no command deletes.  Returns its directories."""
+    name = time.strftime("pgsql_tmp_old_data_%Y%m%d_%H%M%S")
+    places = []
+    for path in set_aside(data):
+        places.append(path.rename(path.with_name(name)))
+        files.sync_directory(path.parent)
+    return places
 
 
 def delete_set_aside(data: Path) -> None:

@@ -8,11 +8,11 @@ from ..base import db, files
 from ..base.address import networks_of
 from ..base.db import Connection, Row
 from ..base.errors import Failure, Refused
-from ..data import preflight, staging, standby
+from ..data import old_data, preflight, staging, standby
 from ..membership import discovery, other_clusters
 from ..membership import cluster as clusters
 from ..node import independent, settings
-from .classification import Classification
+from .own_data import OwnData
 from .state import Data, deletion_hint
 
 MAX_MEMBERS = 16
@@ -24,7 +24,7 @@ OPEN_ADOPTION = """
     WHERE provider = 'pg_quorum' AND label ~ '^(adopting|receiving)'"""
 
 
-class Checks(Classification):
+class Checks(OwnData):
     def _check_may_replace(self, found: Data, members: list[Row]) -> None:
         arguments, data = self.arguments, self.server.data
         current = None if staging.is_begun(data) else self.server.node_name
@@ -39,7 +39,7 @@ class Checks(Classification):
                           "of its files, move the directory pg_quorum out of the copy. To give the node "
                           f'another name, run "quorumctl remove {current}" first.')
         if current is not None and not arguments.rebuild:
-            way_back = independent.HOW_TO_REJOIN if independent.is_set_on(self.server) else deletion_hint("--rebuild")
+            way_back = independent.HOW_TO_REJOIN if self._was_independent() else deletion_hint("--rebuild")
             raise Refused(f'"{data}" belongs to a node "{current}" that is not a member of this '
                           "cluster at this address", "Check --via and --host. " + way_back)
         if found == Data.OTHER and not (arguments.replace_data or arguments.rebuild):
@@ -47,8 +47,6 @@ class Checks(Classification):
             raise Refused(f'"{data}" is neither empty nor {wanted}',
                           "Check that this is the right directory. " + self._how_to_keep_data()
                           + deletion_hint("--replace-data"))
-        if found == Data.OTHER and not staging.is_begun(data) and not self._mark().get("is_new"):
-            independent.refuse_deletion(self.server)
         if found == Data.OTHER and not (staging.is_begun(data) or (data / "PG_VERSION").exists()):
             raise Refused(f'"{data}" is not empty, and is not a data directory',
                           "Name another directory, or move the files of this one and its pg_wal away.")
@@ -177,9 +175,15 @@ class Checks(Classification):
         raise Refused(f'"{self.server.data}" {problem}', "Check --via, and that this is the right directory. "
                       + ("" if sqlstate else self._how_to_keep_data()) + deletion_hint(option), sqlstate)
 
+    def _has_other_databases(self) -> bool:
+        """Than the replicated one and those of initdb.  The server may be stopped."""
+        own = self.donor.value("SELECT oid FROM pg_database WHERE datname = current_database()")
+        return any(oid >= old_data.FIRST_NORMAL_OID and oid != own for oid in old_data.database_oids(self.server.data))
+
     def _check_kept_server(self, members: list[Row]) -> None:
         """What can be told without a restart."""
-        if not (self.arguments.logical or self._mark().get("is_new")) and independent.is_set_on(self.server):
+        if not (self.arguments.logical or self._mark().get("is_new")) and (
+                independent.is_set_on(self.server) or independent.can_join(self.donor) and self._has_other_databases()):
             raise Refused(f'"{self.server.data}" has an independent server, whose other databases would '
                           "become read-only", "Start it as a primary, and use --logical.")
         self._check_admission(members)

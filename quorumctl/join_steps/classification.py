@@ -81,7 +81,7 @@ class Classification(JoinState):
     def _keeps_own_configuration(self) -> bool:
         """For a server that keeps its data.  An interrupted run may have left it stopped."""
         return self._may_have_own_data() and not self._mark().get("is_new") and (
-            independent.is_set_in(self.donor) or independent.is_set_on(self.server)
+            independent.has_own_clients(self.donor) or independent.is_set_on(self.server)
             or self.server.is_running() and self._has_tables())
 
     def _how_to_keep_data(self) -> str:

@@ -103,9 +103,11 @@ class DataSteps(Checks):
             is_member = self._is_own_node() and any(m["node_name"] == self.name for m in members)
             old_data.report_losses(self.server, self.login.database if is_member else None, self.report)
 
-    def _announce_deletion(self, keeps_present: bool, keeps_aside: bool) -> None:
+    def _announce_deletion(self, keeps_present: bool, keeps_aside: bool, is_for_good: bool) -> None:
         data, report = self.server.data, self.report
-        if keeps_present:
+        if is_for_good:
+            report.step(f'set the data in "{data}" aside, since it may be the only copy')
+        elif keeps_present:
             report.step(f'delete the data in "{data}" once the new data has joined')
         else:
             if not keeps_aside and not staging.is_begun(data):
@@ -118,7 +120,12 @@ class DataSteps(Checks):
 
     def _delete_set_aside(self) -> None:
         data = self.server.data
-        if staging.set_aside(data) and self.report.step(f'discard the old data in "{data / staging.OLD}"'):
+        if staging.is_kept_for_good(data):
+            if self.report.step(f'move the old data out of "{data / staging.OLD}"'):
+                places = ", ".join(f'"{path}"' for path in staging.retire_set_aside(data))
+                self.report.warn(f"the old data is kept in {places}, because no other node may have some of it. "
+                                 "Delete it when you are sure that nobody needs it.")
+        elif staging.set_aside(data) and self.report.step(f'discard the old data in "{data / staging.OLD}"'):
             staging.delete_set_aside(data)
 
     def _remove_old_node(self) -> None:
@@ -147,10 +154,11 @@ class DataSteps(Checks):
         self._choose_certificate(gets_clone=not is_logical)
         if server.is_running():
             self._check_may_stop()
-        keeps_present = keeps_aside = False
+        keeps_present = keeps_aside = is_for_good = False
         if found == Data.OTHER:
             self._check_new_server(members, list(tablespaces.values()))
             keeps_present, keeps_aside = self._plan_space(members, tablespaces, wal)
+            is_for_good = self._check_own_data(members, keeps_present)
             self._report_losses(members)
 
         self._undo.begin()
@@ -163,25 +171,34 @@ class DataSteps(Checks):
             access.store_password(server, self.login, map(clusters.address_of, members), report)
             self._prepare_donor()
         if server.is_running() and report.step("stop the server"):
+            if not (server.data / "standby.signal").exists():  # clients may have written during the waits above
+                is_for_good = self._check_own_data(members, keeps_present)
             self._stop_old_server()
         if slot:
             standby.drop_slot(self.cluster, slot, report)
             self._undo.mark_irreversible("the standby's replication slot has been dropped")
         if found == Data.OTHER:
-            self._announce_deletion(keeps_present, keeps_aside)
+            self._announce_deletion(keeps_present, keeps_aside, is_for_good)
             if not keeps_present:
                 self._undo.mark_irreversible("the data that was in the directory has been deleted")
         if not report.step("create an empty server" if is_logical else
                            f"clone {self.cluster.entry_name} with pg_basebackup"):
             return
+        stopped_at = staging.control_file(server.data)
         elsewhere = [*tablespaces.values(), *([wal] if wal else [])]
         try:
             self._fill(staging.begin(server.data, elsewhere, keeps_present), tablespaces, wal)
+
+            # A service manager may have started the old server again, which changes its control file.
+            if keeps_present and staging.control_file(server.data) != stopped_at:
+                is_for_good = self._check_own_data(members, has_room=True)
         except (Failure, OSError, KeyboardInterrupt):
             if keeps_present:
                 staging.abandon(server.data)
                 report.warn(f'the old data in "{server.data}" is unchanged, and its server was stopped')
             raise
+        if is_for_good:
+            staging.keep_for_good(server.data)
         staging.complete(server.data)
 
     def _fill(self, copy: Path, tablespaces: dict[str, Path], wal: Optional[Path]) -> None:
@@ -202,6 +219,9 @@ class DataSteps(Checks):
         """The old server may have been started and used since the run that staged the new data."""
         if staging.old_data_is_in_place(self.server.data):
             self._check_may_replace(Data.OTHER, members)
+            is_for_good = self._check_own_data(members, has_room=True)
             self._report_losses(members)
-            self._announce_deletion(keeps_present=True, keeps_aside=True)
+            self._announce_deletion(True, True, is_for_good)
+            if is_for_good and not self.report.dry_run:
+                staging.keep_for_good(self.server.data)
             self._undo.begin()

@@ -54,7 +54,7 @@ class ServerSteps(Checks):
         self.node = self.node.with_default_port(int(server.setting("port")))
         nodes = [self.node, *peers]
         access.store_password(server, self.login, nodes, self.report)
-        if not (self._is_independent or independent.is_set_in(self.donor)):
+        if not (self._is_independent or independent.has_own_clients(self.donor)):
             login_rules.take_over(server, self.cluster, self.login, self.arguments.witness, self.report)
         access.allow_logins(server, self.login, nodes + aliases, self.report)
         return wanted

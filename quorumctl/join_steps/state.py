@@ -53,6 +53,8 @@ class JoinState:
                              "Omit --logical, --max-rate and --tablespace-mapping.")
         if arguments.overwrite and not arguments.logical:
             raise UsageError("--overwrite needs --logical")
+        if arguments.delete_local_data and not (arguments.rebuild or arguments.replace_data):
+            raise UsageError("--delete-local-data needs --rebuild or --replace-data")
         arguments.logical |= arguments.witness
         self.node = settings.parse_host(arguments.host)
         self.overrides = settings.parse_overrides(arguments.set)

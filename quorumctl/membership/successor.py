@@ -55,7 +55,7 @@ def choose(cluster: Cluster, target: Optional[str] = None) -> Choice:
     # Any node is better than a leader that cannot serve, and reading its files might hang.
     if leader is None or not status["has_quorum"] or leader["node_name"] in unable:
         return Choice(target)
-    clients_follow = status["writes"] == "leader" and not independent.is_set_in(cluster.entry)
+    clients_follow = status["writes"] == "leader" and not independent.has_own_clients(cluster.entry)
     reported = [problem["node_name"] for problem in problems if problem["problem"] == "login_rules_differ"
                 and status["log_format"] >= LOG_FORMAT_OF_EXACT_REPORTS]
     candidates = [member for member in members if member is not leader and member["is_voter"] and member["reachable"]

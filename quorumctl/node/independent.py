@@ -1,7 +1,8 @@
 """Servers that have data and a configuration of their own, and share only some tables.
 
-The setting quorum.independent tells them from copies of one server.  quorumctl never replaces the data
-of such a server, and gives it no other settings than those of pg_quorum.
+A server is independent if its database is not replicated as a whole, or if quorum.independent declares
+it so.  quorumctl gives such a server no other settings than those of pg_quorum.  data/old_data.py finds
+the data that only one server has, whether or not that is independent.
 """
 
 import re
@@ -31,8 +32,16 @@ def is_set_on(server: Server) -> bool:
         return False
 
 
-def is_set_in(node: Connection) -> bool:
-    return node.setting(SETTING) == "on"
+def is_independent(node: Connection) -> bool:
+    """For a member.  A witness replicates no database, but is not meant to have data either."""
+    return node.setting(SETTING) == "on" or clusters.capture_state(node) == "off" and not clusters.is_witness(node)
+
+
+def has_own_clients(node: Connection) -> bool:
+    """And so its own settings and login rules.  In single-primary mode, the clients follow the leader."""
+    return node.setting(SETTING) == "on" or bool(
+        node.value("SELECT to_regclass('quorum.capture_status')")  # since extension 1.2
+        and can_join(node) and not clusters.is_witness(node))
 
 
 def can_join(donor: Connection) -> bool:
@@ -47,12 +56,6 @@ def how_to_join(donor: Connection) -> str:
     if clusters.capture_state(donor) == "off":
         return "To join with its own data, call quorum.set_writes('any') on a member, and use --logical. "
     return ""
-
-
-def refuse_deletion(server: Server) -> None:
-    if is_set_on(server):
-        raise Refused(f'"{server.data}" has an independent server, whose local data no other node has',
-                      f"{HOW_TO_REJOIN} To DELETE the data, first take {SETTING} out of its configuration.")
 
 
 def _plain_locale(name: object) -> str:

@@ -5,6 +5,7 @@ cluster's host list would use one or the other, depending on which nodes are up.
 them read-only, which target_session_attrs=read-write respects.
 """
 
+import contextlib
 from typing import Optional
 
 from ..base import files
@@ -34,14 +35,21 @@ OWN_OBJECTS = """
         OR EXISTS (TABLE pg_largeobject_metadata) OR EXISTS (TABLE pg_foreign_server)"""
 
 
+def is_empty(server: Server, name: str) -> bool:
+    with server.connect(name, "SQL_ASCII") as local:
+        return not (local.value(OWN_TABLES) or local.value(OWN_OBJECTS))
+
+
 def is_unused(server: Server, name: str, allows_connections: bool, is_to_be_deleted: bool) -> bool:
     """For the databases of initdb, to which programs connect in order to manage the server."""
     if name not in ("postgres", "template0", "template1"):
         return False
     if not allows_connections:
         return name == "template0" or not is_to_be_deleted
+    if is_to_be_deleted:
+        return is_empty(server, name)
     with server.connect(name) as local:
-        return not (local.value(OWN_TABLES) or is_to_be_deleted and local.value(OWN_OBJECTS))
+        return not local.value(OWN_TABLES)
 
 
 def names(server: Server, local: Connection, replicated: str, are_to_be_deleted: bool = False) -> dict[str, int]:
@@ -55,6 +63,17 @@ def names(server: Server, local: Connection, replicated: str, are_to_be_deleted:
     are_open = local.databases("datallowconn")
     return {name: oid for name, oid in found.items()
             if not is_unused(server, name, name in are_open, are_to_be_deleted)}
+
+
+def frozen_copies(local: Connection, cluster: clusters.Cluster) -> set[str]:
+    """Those that make_read_only() has left on this member, while another member still has the original."""
+    is_frozen = "oid IN (SELECT setdatabase FROM pg_db_role_setting WHERE setrole = 0 AND %s = ANY (setconfig))"
+    frozen = set(local.databases(is_frozen, f"{READ_ONLY}=on").items())
+    originals: set[tuple[str, int]] = set()
+    for member in cluster.members() if frozen else []:
+        with contextlib.suppress(Failure), cluster.connect(member) as node:
+            originals.update(node.databases(f"NOT {is_frozen}", f"{READ_ONLY}=on").items())
+    return {name for name, _ in frozen & originals}
 
 
 def local_in_instance(node: Connection) -> list[str]:

@@ -432,7 +432,10 @@ def rebuild(nemesis, node):
     others = [other for other in cluster.nodes if other is not node]
 
     def has_joined():
-        errors.append(cluster.join_clone(node, rng.choice(others), '--rebuild'))
+        # In this set-up, a node has nothing of its own but the rows of that table.
+        has_own_rows = any('table public.own (' in error for error in errors)
+        errors.append(cluster.join_clone(node, rng.choice(others), '--rebuild',
+                                         *(['--delete-local-data'] if has_own_rows else [])))
         return errors[-1] is None
 
     def join():

@@ -74,9 +74,9 @@ class WholeServer(Cluster):
         if error:
             raise RuntimeError(f'quorumctl has failed with {error}')
 
-    def join_clone(self, node, via, option):
+    def join_clone(self, node, via, *options):
         """Returns None if the node is a voter or waits for a third one, or else the error."""
-        error = node.quorumctl('join', '--via', via.peer_conninfo(), option)
+        error = node.quorumctl('join', '--via', via.peer_conninfo(), *options)
         # This code says that the node has joined, while a fault has hit another.  The oracles judge the rest.
         return None if error and error.startswith('exit code 6:') else error
 

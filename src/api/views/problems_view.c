@@ -11,6 +11,7 @@
 #include "utils/tuplestore.h"
 
 #include "api/views/view_row.h"
+#include "base/catalog/database_state.h"
 #include "base/node/identity.h"
 #include "base/util/compat.h"
 #include "ipc/status/known_nodes.h"
@@ -19,8 +20,30 @@
 
 PG_FUNCTION_INFO_V1(quorum_node_problems);
 
+/* All data nodes replicate the same, so this server can tell whether another one is independent. */
+static const char *
+remedy_for(ProblemKind kind, bool is_witness)
+{
+	if (is_witness || !server_is_independent())
+		return problem_kinds[kind].remedy;
+	switch (kind)
+	{
+		case PROBLEM_LOST_STATE:
+			return "A restart does not help. Call quorum.rejoin_cluster() on that node, which keeps its local "
+				"data, and gives its replicated tables the cluster's rows.";
+		case PROBLEM_SETTINGS_DIFFER:
+		case PROBLEM_OTHER_SETTINGS_DIFFER:
+		case PROBLEM_LIMIT_IS_LOWER:
+		case PROBLEM_LOGIN_RULES_DIFFER:
+			return "If that server has clients and a configuration of its own, turn on quorum.independent "
+				"there. Otherwise give it the leader's settings and login rules.";
+		default:
+			return problem_kinds[kind].remedy;
+	}
+}
+
 static void
-put_problems(ReturnSetInfo *result, const char *node_name, const NodeProblems *problems)
+put_problems(ReturnSetInfo *result, const char *node_name, bool is_witness, const NodeProblems *problems)
 {
 	for (int kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
 	{
@@ -33,7 +56,7 @@ put_problems(ReturnSetInfo *result, const char *node_name, const NodeProblems *p
 		put(&row, BoolGetDatum(problem_kinds[kind].hands_over));
 		put_text(&row, problem_kinds[kind].text);
 		put_foreign_text(&row, problems->details[kind]);
-		put_text(&row, problem_kinds[kind].remedy);
+		put_text(&row, remedy_for((ProblemKind) kind, is_witness));
 		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 	}
 }
@@ -64,13 +87,15 @@ put_own_lost_state(ReturnSetInfo *result)
 {
 	NodeProblems problems;
 	IdentityFile identity;
+	NodeIdentity published;
 
 	node_problems_get(&problems);
 	problems.kinds &= PROBLEM_BIT(PROBLEM_LOST_STATE) | PROBLEM_BIT(PROBLEM_CLONE_REFUSED);
 	if (problems.kinds == 0 || !identity_exists())
 		return;
 	identity_read(&identity);
-	put_problems(result, identity.node_name, &problems);
+	shmem_get_identity(&published);
+	put_problems(result, identity.node_name, published.is_witness, &problems);
 }
 
 Datum
@@ -101,7 +126,7 @@ quorum_node_problems(PG_FUNCTION_ARGS)
 			problems.kinds |= PROBLEM_BIT(PROBLEM_LOST_STATE);
 			strlcpy(problems.details[PROBLEM_LOST_STATE], lost, PROBLEM_DETAIL_BYTES);
 		}
-		put_problems(result, member->node_name, &problems);
+		put_problems(result, member->node_name, member->is_witness, &problems);
 	}
 	return (Datum) 0;
 }

@@ -14,7 +14,9 @@
 #include "base/catalog/database_state.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/node/config.h"
 #include "base/node/identity.h"
+#include "base/node/shmem.h"
 
 static pg_atomic_uint32 *shared = NULL;
 static bool may_have_changed = false;
@@ -35,6 +37,17 @@ database_state(void)
 
 	/* The apply worker does not look before the node is a member. */
 	return state == DATABASE_UNKNOWN && !identity_exists() ? DATABASE_NOT_REPLICATED : state;
+}
+
+bool
+server_is_independent(void)
+{
+	DatabaseState state = database_state();
+	NodeIdentity identity;
+
+	/* A witness replicates no database, but is not meant to have data either. */
+	shmem_get_identity(&identity);
+	return quorum_independent || (state != DATABASE_COMPLETE && state != DATABASE_INCOMPLETE && !identity.is_witness);
 }
 
 void

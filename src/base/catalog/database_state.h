@@ -25,6 +25,12 @@ typedef enum DatabaseState
 extern DatabaseState database_state(void);
 
 /*
+ * Has this server data of its own, so that no clone can replace it (P23)?  That holds unless its database
+ * is known to be replicated as a whole, and also if quorum.independent says so.
+ */
+extern bool server_is_independent(void);
+
+/*
  * quorum.replicate_database() holds ShareLock from before it reads the roles.  A transaction of
  * another database that has changed one takes RowExclusiveLock before it relies on the state.
  */

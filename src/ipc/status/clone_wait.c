@@ -11,6 +11,7 @@
 
 #include <unistd.h>
 
+#include "base/catalog/database_state.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
@@ -61,7 +62,7 @@ clone_is_awaited(CloneCause cause)
 	bool		is_announced = cause == CLONE_FOR_FAILING_ENTRY;	/* see replica/resync/resync.c */
 	const char *obstacle;
 
-	if (!quorum_resync_by_clone || quorum_independent)
+	if (!quorum_resync_by_clone || server_is_independent())
 	{
 		clone_wait_end();
 		return false;

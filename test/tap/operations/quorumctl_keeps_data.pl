@@ -50,6 +50,9 @@ $n2->sql($_) foreach q{BEGIN READ WRITE; SET quorum.ddl = 'local'; CREATE TABLE 
 my $lost = $n2->ctl_is([ @rebuild, '--dry-run', '--json' ], 0, qr/./, 'a dry run of a rebuild')->{only_on_this_server};
 like(join("\n", @$lost), qr/\Adatabase crm .*\ndatabase wiki .*\nreplication slot reports .*\ntable public\.notes .*\z/,
 	'lists what only this node has');
+$n2->ctl_is(\@rebuild, 3, qr/\A[^\n]*only this node has replication slot reports [^,]*, table public\.notes [^,]*, database crm$/m,
+	'which stops the rebuild, except for the read-only copy');
+$n3->ctl_is([ $n3->join_through($n1), '--rebuild' ], 3, qr/only this node has database wiki$/m, 'a copy that was made writable counts');
 $n2->ctl_is([ @rebuild, @$_[ 0, 1 ] ], $_->[2], qr/\Aquorumctl: error: .*$_->[3]/, "@$_[0, 1] is refused before any step")
   foreach [ '--set', 'fsync=maybe', 2, 'Boolean' ], [ '--max-rate', 'fast', 2, 'transfer rate' ],
   [ '--set', "ssl_key_file=$n2->{home}/absent", 3, 'certificate\n.*cannot read' ],
@@ -73,7 +76,8 @@ is($n2->sql('SELECT count(*) FROM orders'), 100, 'its rows are there');
 # A cluster that was given up, as after a point-in-time recovery.
 $_->run_or_die(qw(pg_ctl -s -w stop -D), $_->{data}) foreach $n2, $n3;
 $n2->ctl_is([ $n2->join_through($again), '--rebuild' ], 0,
-	qr/discard the old data.*n2 is a learner.*may need this node.*^ +database app\n +database wiki\n +database crm\n +replication slot reports$/ms,
+	qr/move the old data.*n2 is a learner.*may need this node.*^ +database app\n +database wiki\n +database crm\n +replication slot reports$/ms,
 	'a node of a cluster without a quorum is rebuilt, and its databases are named although it is stopped');
-is(join(' ', glob("$n2->{data}/quorumctl.*")), '', 'nothing is left over');
+is(join(' ', glob("$n2->{data}/quorumctl.*")), '', 'the join is finished');
+is(scalar(grep { -e "$_/PG_VERSION" } glob("$n2->{data}/pgsql_tmp_old_data_*")), 1, "and has kept the other cluster's data");
 done_testing();

@@ -67,7 +67,7 @@ sub is_reported
 {
 	my ($node, $name) = @_;
 	my $where = "WHERE node_name = '" . $node->name . "'";
-	my $problem = "SELECT cannot_serve, remedy ~ 'join --rebuild' FROM quorum.problems $where AND problem = 'lost_state'";
+	my $problem = "SELECT cannot_serve, remedy ~ 'rejoin_cluster' FROM quorum.problems $where AND problem = 'lost_state'";
 	my $leader = $cluster->wait_for_leader(agreed_by => [ grep { $_ != $node } $cluster->nodes ]);
 	my $shown = "SELECT trouble, last_error ~ 'lost durable state', 'lost_state' = ANY (problems) FROM quorum.nodes $where";
 	is($node->sql($problem), 't|t', "$name: the node lists the problem, with its remedy");
