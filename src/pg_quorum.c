@@ -50,6 +50,7 @@
 #include "consensus/transport/inbound.h"
 #include "consensus/transport/socket_handover.h"
 #include "ipc/flow/bulk_flow.h"
+#include "ipc/reads/recent_index.h"
 #include "ipc/status/config_digest.h"
 #include "ipc/apply/database_tasks.h"
 #include "ipc/status/failover_watch.h"
@@ -124,6 +125,7 @@ static const SharedArea *const shared_areas[] = {
 	&bulk_flow_area,
 	&read_round_area,
 	&read_lease_area,
+	&recent_index_area,
 	&late_barrier_area,
 	&token_memory_area,
 	&published_state_area,

@@ -47,6 +47,7 @@
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/read_lease.h"
 #include "ipc/reads/read_round.h"
+#include "ipc/reads/recent_index.h"
 #include "ipc/services/lease_clock.h"
 #include "ipc/status/node_problems.h"
 
@@ -441,6 +442,7 @@ one_turn(void)
 	flush();
 	syncing_begin();
 	wake_apply_worker();
+	recent_index_note_lease();
 	publish(&status);
 	reports_follow_join(&status);
 	trimming_run(&status);

@@ -27,6 +27,7 @@
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "ipc/reads/read_lease.h"
+#include "ipc/reads/recent_index.h"
 #include "ipc/status/node_report.h"
 
 typedef struct PublishedState
@@ -79,6 +80,7 @@ published_state_withdraw(void)
 	static const PaxosReadState nothing = {0};
 
 	read_lease_publish(0, 0, 0);
+	recent_index_forget();
 	publish(&nothing);
 	pg_atomic_write_u64(&published->awaited_slot, 0);	/* the next log may be a shorter one */
 }

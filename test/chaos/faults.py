@@ -409,6 +409,13 @@ def switchover(nemesis, node):
         leader.attempt(f"SELECT quorum.transfer_leadership('{node.name}')")
 
 
+@fault(interval=3)
+def follower_lease(nemesis, node):
+    """The setting stays, so the other faults meet holders in every set-up."""
+    node.attempt(f"ALTER SYSTEM SET quorum.follower_lease = {nemesis.rng.choice(['on', 'on', 'off', 'auto'])}", 5)
+    node.attempt('SELECT pg_reload_conf()', 5)
+
+
 @fault(changes_members=True, fits=lambda layout: layout.setup == 'other' and not (layout.plain or layout.instance))
 def write_mode(nemesis, node):
     cluster = nemesis.cluster

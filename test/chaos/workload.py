@@ -20,6 +20,7 @@ class Ledger:
     def __init__(self):
         self.outcomes = {}          # by row: 'acknowledged', 'unknown', or how it was refused
         self.last_acknowledged = None
+        self._history = []          # when each row was acknowledged
         self.numbers = set()        # what sequences gave to acknowledged transactions
         self._rows = itertools.count(1)
 
@@ -40,6 +41,12 @@ class Ledger:
         self.outcomes[row] = 'acknowledged'
         self.last_acknowledged = row or self.last_acknowledged
         session.journal.counts['commits'] += 1
+        if row:
+            self._history.append((time.monotonic(), row))
+
+    def acknowledged_before(self, seconds):
+        limit = time.monotonic() - seconds
+        return next((row for when, row in reversed(self._history) if when <= limit), None)
 
 
 class Client:
@@ -268,7 +275,11 @@ class Reader(Client):
 
     def step(self):
         rng, session = self.rng, self.session
-        row = self.ledger.last_acknowledged
+        staleness = rng.choice([0, 0, 0, 0, 100, 2000])
+        # A plain server and an earlier release lack the setting.
+        session.sql(f"SELECT set_config('quorum.max_staleness', '{staleness}', false) "
+                    "WHERE current_setting('quorum.max_staleness', true) IS NOT NULL")
+        row = self.ledger.acknowledged_before(staleness / 1000)
         is_local = rng.random() < 0.3 and not self.cluster.layout.plain
         level = rng.choice(['READ COMMITTED', 'READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE READ ONLY'])
         session.sql(f'BEGIN ISOLATION LEVEL {level}' + "; SET LOCAL quorum.read_consistency = 'local'" * is_local)

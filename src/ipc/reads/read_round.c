@@ -23,6 +23,7 @@
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/read_round.h"
+#include "ipc/reads/recent_index.h"
 
 #define NOBODY 0				/* backend ids start at 1 */
 #define WAKEUPS_AT_ONCE 32
@@ -328,7 +329,10 @@ read_round_begin(uint64 *number)
 	}
 	SpinLockRelease(&rounds->mutex);
 	if (begun)
+	{
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.read_rounds, 1);
+		recent_index_begin_round(*number);
+	}
 	return begun;
 }
 
@@ -373,6 +377,8 @@ answer(uint64 number, bool ok, uint64 read_index)
 void
 read_round_finish(uint64 number, bool ok, uint64 read_index)
 {
+	if (ok)
+		recent_index_finish_round(number, read_index);
 	answer(number, ok, read_index);
 	SpinLockAcquire(&rounds->mutex);
 	if (number + 1 == rounds->next_round)

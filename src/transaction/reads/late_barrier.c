@@ -17,6 +17,7 @@
 #include "ipc/positions/position.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/exact_snapshot.h"
+#include "ipc/reads/staleness.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/late_barrier.h"
 #include "transaction/reads/lock_yield.h"
@@ -55,6 +56,7 @@ statement_prepare(void)
 		return;
 	prepared_at = GetCurrentStatementStartTimestamp();
 	read_scope_begin_statement();
+	staleness_begin_statement();
 	has_waited = has_waited_late = found_no_quorum = false;
 }
 
@@ -64,6 +66,12 @@ statement_begin(void)
 	statement_prepare();
 	prepared_at = 0;
 	found_no_quorum = false;
+}
+
+void
+statement_forget_wait(void)
+{
+	has_waited = has_waited_late = false;
 }
 
 bool
@@ -83,7 +91,7 @@ statement_wait_for_quorum(ReadExtent extent)
 {
 	uint64		index = read_index;
 
-	found_no_quorum = !has_waited && !read_wait_for_quorum(extent, &index);
+	found_no_quorum = !has_waited && !read_wait_is_skipped(&index) && !read_wait_for_quorum(extent, &index);
 	if (found_no_quorum)
 		return false;
 	read_index = index;

@@ -31,6 +31,7 @@ extern const SharedArea late_barrier_area;
 /* Code is about to run before the statement does.  Its wait also serves the statement. */
 extern void statement_prepare(void);
 extern void statement_begin(void);
+extern void statement_forget_wait(void);
 
 extern bool statement_has_waited(void);
 extern bool statement_has_waited_first(void);	/* before it took any snapshot */

@@ -58,6 +58,7 @@
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/exact_snapshot.h"
 #include "ipc/reads/read_lease.h"
+#include "ipc/reads/staleness.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/large_objects.h"
 #include "transaction/capture/rows/written_tables.h"
@@ -431,6 +432,12 @@ barrier_start(QueryCall *call)
 	note_code_before_statement();
 	if (nesting_level == 0 && has_statement())
 		statement_begin();
+	if (staleness_ends_at(call->query->plannedstmt))
+	{
+		statement_forget_wait();
+		if (nesting_level == 0 && has_statement() && snapshot_is_covered(call->query->snapshot))
+			renew_query_snapshot(call->query);	/* a parameter of EXECUTE has read under it */
+	}
 	if (nesting_level == 0)
 		unchecked_query = NULL;
 	if (!(runs && may_need_barrier() && statement_barrier(call->query)))
@@ -542,6 +549,8 @@ barrier_utility(UtilityCall *call)
 	/* The deferred triggers that COMMIT fires belong to the statements before it. */
 	if (nesting_level == 0 && has_statement() && !IsA(statement, TransactionStmt))
 		statement_begin();
+	if (staleness_ends_at(call->statement))
+		statement_forget_wait();
 	if (!IsA(statement, TransactionStmt) && may_need_late_barrier())
 		late_barrier_utility(statement);
 

@@ -105,6 +105,9 @@ typedef enum ReadExtent
  */
 extern bool read_wait_for_quorum(ReadExtent extent, uint64 *read_index);
 
+/* For clients' statements: does quorum.max_staleness let this one begin at once? */
+extern bool read_wait_is_skipped(uint64 *read_index);
+
 /* Called whenever read_wait_for_quorum() has succeeded.  _PG_init sets it. */
 extern void (*read_wait_before_snapshot) (void);
 

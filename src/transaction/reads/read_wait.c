@@ -22,6 +22,7 @@
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/read_lease.h"
 #include "ipc/reads/read_round.h"
+#include "ipc/reads/staleness.h"
 #include "transaction/capture/capture.h"
 #include "transaction/reads/lock_yield.h"
 #include "transaction/reads/read_barrier.h"
@@ -82,7 +83,17 @@ begin_read(void)
 	read_wait_before_snapshot();
 }
 
-/* On the leader its lease gives the index, and the tables are mostly there already; else a round is asked for one. */
+pg_attribute_hot bool
+read_wait_is_skipped(uint64 *read_index)
+{
+	if (!staleness_is_acceptable(read_index))
+		return false;
+	own_database_check_name();
+	read_wait_before_snapshot();
+	return true;
+}
+
+/* A lease gives the index, and the tables are mostly there already; else a round is asked for one. */
 pg_attribute_hot bool
 read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 {
