@@ -17,7 +17,7 @@ C<%instances> are all servers by name, C<%members> the names of a system's, C<%h
 C<find_leader> keeps that of pg_quorum. All settings are the same for all: PostgreSQL's defaults, and BENCH_SETTINGS, such as
 C<shared_buffers=1GB max_wal_size=8GB>. Servers that still run when the
 program ends are stopped at once. C<delay_links($ms)>: what the servers of systems that are made from then on send each other is under way for so long. It begins with
-BENCH_DELAY_MS (0). C<drop_system> stops the servers of a system and removes their data.
+BENCH_DELAY_MS (0), and may be a function of two servers' names. C<drop_system> stops the servers of a system and removes their data.
 The system C<slots> is a second cluster of pg_quorum, with quorum.cluster_slots. The system C<instance> is the README's
 set-up: quorumctl creates it, and it replicates all databases. The clients' database, postgres, is not its quorum.database.
 A cluster's name with a release, such as C<instance-1.3>, is the same set-up with that release, which test/bench/bench installs.
@@ -289,7 +289,8 @@ sub drop_system
 sub peer_port
 {
 	my ($instance) = @_;
-	return $instance->{peer_port} //= $delay_ms ? DelayedLinks::to($instance->{port}, $delay_ms) : $instance->{port};
+	my $delay = ref $delay_ms ? sub { $delay_ms->($instance->{name}, @_) } : $delay_ms;
+	return $instance->{peer_port} //= $delay ? DelayedLinks::to($instance->{port}, $delay) : $instance->{port};
 }
 
 sub peer_conninfo

@@ -10,6 +10,7 @@ DelayedLinks - links between servers of one machine on which each byte is under 
 =head1 DESCRIPTION
 
 A process per server stands before it, on loopback, until the program ends. It holds back what comes and limits nothing else.
+The delay may be a function of the cluster_name of the server that connects.
 
 =cut
 
@@ -38,7 +39,7 @@ sub to
 	{
 		$SIG{TERM} = $SIG{INT} = 'DEFAULT';
 		$SIG{PIPE} = 'IGNORE';
-		eval { carry($door, $server_port, $delay_ms / 1000) };
+		eval { carry($door, $server_port, $delay_ms) };
 		print STDERR $@;
 		POSIX::_exit(0);
 	}
@@ -46,10 +47,21 @@ sub to
 	return $port;
 }
 
+# Returns the cluster_name in the title of the process at the other end, or an empty string.
+sub caller_of
+{
+	my ($socket) = @_;
+	my $from = $socket->peerport or return '';
+	my $to = $socket->sockport;
+	my ($pid) = `ss -Htnp sport = :$from and dport = :$to` =~ /\bpid=(\d+)/ or return '';
+	open(my $title, '<', "/proc/$pid/cmdline") or return '';
+	return (<$title> // '') =~ /^postgres: (\w+):/ ? $1 : '';
+}
+
 # Each way has what came from one socket, with the time at which the other is to get it; undef stands for the end.
 sub carry
 {
-	my ($door, $server_port, $delay) = @_;
+	my ($door, $server_port, $delay_ms) = @_;
 	my %way;
 	while (1)
 	{
@@ -78,15 +90,16 @@ sub carry
 				my $near = $door->accept or next;
 				my $far = IO::Socket::INET->new(PeerAddr => '127.0.0.1', PeerPort => $server_port) or next;
 				foreach ($near, $far) { $_->blocking(0); setsockopt($_, IPPROTO_TCP, TCP_NODELAY, 1); }
-				$way{$near} = { from => $near, to => $far, held => [] };
-				$way{$far} = { from => $far, to => $near, held => [] };
+				my $delay = (ref $delay_ms ? $delay_ms->(caller_of($near)) : $delay_ms) / 1000;
+				$way{$near} = { from => $near, to => $far, held => [], delay => $delay };
+				$way{$far} = { from => $far, to => $near, held => [], delay => $delay };
 			}
 			elsif (my $way = $way{$socket})
 			{
 				my $count = sysread($socket, my $bytes, 65536);
 				next if !defined $count && $!{EAGAIN};
 				$way->{has_ended} = !$count;
-				push @{ $way->{held} }, [ time + $delay, $count ? $bytes : undef ];
+				push @{ $way->{held} }, [ time + $way->{delay}, $count ? $bytes : undef ];
 			}
 		}
 	}
