@@ -29,6 +29,17 @@ _LOCAL_CODE = """
 Attempt = collections.namedtuple('Attempt', 'node began ended failure')
 
 
+def _read_in_report(session, query):
+    session.sql('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_am')
+    rows = session.sql(query)
+    session.sql('COMMIT')
+    return rows
+
+
+def _read_in_built_in_function(session, query):
+    return session.sql(f"SELECT FROM ts_stat('SELECT id::text::tsvector FROM ({query}) AS q')")
+
+
 class Receipts(Ledger):
     """The bystander's tables, and what it was told about their rows."""
 
@@ -92,6 +103,7 @@ class LocalReceipts(Receipts):
 
 class Bystander:
     """Writes wherever the host list leads it, and reads the row back on any node."""
+    ways_to_read = [Session.sql, _read_in_report, _read_in_built_in_function]
 
     def __init__(self, episode, seed, receipts):
         self.episode, self.cluster, self.journal = episode, episode.cluster, episode.journal
@@ -157,7 +169,8 @@ class Bystander:
 
     def read(self, session):
         row = self.receipts.last_acknowledged
-        if not session.sql(f'SELECT FROM bystander.{self.receipts.name} WHERE id = {row}'):
+        query = f'SELECT id FROM bystander.{self.receipts.name} WHERE id = {row}'
+        if not self.rng.choice(self.ways_to_read)(session, query):
             self.journal.report('bystander', 'an acknowledged commit is not seen', (session.label, row))
 
     def explain(self, attempt):
@@ -188,6 +201,7 @@ class Bystander:
 
 class LocalBystander(Bystander):
     """Uses no marked table, so only a fault of its own server may disturb it.  The loss of the quorum may not."""
+    ways_to_read = [Session.sql] * 9 + [_read_in_report]
 
     def step(self):
         self.attempt('writer', self.receipts.node, self.work)

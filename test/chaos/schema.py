@@ -31,6 +31,12 @@ FIXED = LEDGER + """
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
         $$BEGIN INSERT INTO public.audit (v) VALUES (TG_OP); RETURN NULL; END$$;
     CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN $1 * 2; END$$;
+    CREATE FUNCTION recorded(k bigint) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
+    BEGIN
+        PERFORM FROM pg_am;
+        ASSERT EXISTS (SELECT FROM public.ledger WHERE id = k), 'an acknowledged commit is not seen';
+        RETURN k;
+    END$$;
     CREATE FUNCTION noise(int) RETURNS text LANGUAGE sql AS
         $$SELECT string_agg(md5(random()::text), '') FROM generate_series(1, $1)$$;
     CREATE PROCEDURE steps(k int) LANGUAGE plpgsql AS $$

@@ -37,6 +37,10 @@ ROWS = {
         'UPDATE kv SET n = {r} + id WHERE id % 2 = {x}',
         'UPDATE kv SET id = {b} WHERE id = {a} AND NOT EXISTS (SELECT FROM kv WHERE id = {b})',
         'DELETE FROM kv WHERE id = {a}']),
+    'reuse-key': Kind('kv', [
+        'DELETE FROM kv WHERE id = 200 + {x}',
+        'INSERT INTO kv (id, n) VALUES (200 + {x}, {x})',
+        'UPDATE kv SET id = 200 + {a} % 3, n = 1 / n WHERE id = 200 + {x}']),
     'merge': Kind('kv', [
         'MERGE INTO kv USING (SELECT generate_series({a}, {a} + 4) i) s ON id = i '
         'WHEN MATCHED AND n % 5 = 0 THEN DELETE WHEN MATCHED THEN UPDATE SET n = n + 1 '
@@ -510,6 +514,13 @@ DATABASES = {
         "ALTER ROLE r{old} IN DATABASE {d} SET work_mem = '1{a}MB'",
         'DROP ROLE IF EXISTS r{old}']),
 }
+
+# Each returns a row if it sees row {r} of the ledger.
+LEDGER_READS = [
+    'SELECT 1 FROM {ledger} WHERE id = {r}',
+    'SELECT recorded({r})',
+    'SELECT 1 FROM pg_am WHERE oid::bigint > -recorded({r})',      # the planner calls it
+]
 
 READS = [
     'SELECT count(t.*), max(length(t::text)) FROM {t} t',

@@ -9,7 +9,7 @@ import time
 import schema
 from cluster import identifier
 from sessions import PROTOCOLS, Failure, Session
-from statements import DDL, KINDS, MAINTENANCE, READS, ROWS, STANDALONE, draw_values, fill, literal
+from statements import DDL, KINDS, LEDGER_READS, MAINTENANCE, READS, ROWS, STANDALONE, draw_values, fill, literal
 
 _NOT_IN_PIPELINE = re.compile('COPY|LOCK|DECLARE|SET LOCAL|UPDATE acct')
 
@@ -284,7 +284,7 @@ class Reader(Client):
         level = rng.choice(['READ COMMITTED', 'READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE READ ONLY'])
         session.sql(f'BEGIN ISOLATION LEVEL {level}' + "; SET LOCAL quorum.read_consistency = 'local'" * is_local)
         ledger = rng.choice(['ledger', 'site.ledger']) if self.cluster.layout.setup == 'marked' else 'ledger'
-        if row and not is_local and not session.run(*fill(f'SELECT 1 FROM {ledger} WHERE id = {{r}}', dict(r=row))):
+        if row and not is_local and not session.run(*fill(rng.choice(LEDGER_READS), dict(r=row, ledger=ledger))):
             self.journal.report('read', 'an acknowledged commit is not seen', (session.label, row, level))
 
         (total, count), = session.run(literal('SELECT sum(balance), count(*) FROM acct'))

@@ -349,6 +349,17 @@ sub stop_at_rest
 	return;
 }
 
+# $node->set_follower_lease('on' or 'off'): returns when the node holds a lease, or holds none.
+sub set_follower_lease
+{
+	my ($self, $value) = @_;
+	$self->append_conf('postgresql.conf', "quorum.follower_lease = $value");
+	$self->reload;
+	my $is_set = "SELECT holds_lease = '$value' FROM quorum.nodes WHERE node_name = '" . $self->name . "'";
+	QuorumCluster::wait_until("the lease to be $value", sub { $self->sql($is_set) eq 't' });
+	return;
+}
+
 # $node->stop_walwriter, until the node is killed.
 sub stop_walwriter { my ($self) = @_; return $self->stop_at_rest($self->process_pid(qr/walwriter/)); }
 

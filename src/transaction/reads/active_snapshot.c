@@ -62,6 +62,9 @@ renew_portal_snapshot(void)
 	/* Taken first, because that may raise an error; registered, or the pop would reset this backend's xmin. */
 	Snapshot	snapshot = RegisterSnapshot(exact_snapshot_take());
 
+	for (int level = GetCurrentTransactionNestLevel(); level > 1; level--)
+		if (inherited[level] == GetActiveSnapshot())
+			inherited[level] = snapshot;
 	PopActiveSnapshot();
 	PushActiveSnapshotWithLevel(snapshot, ActivePortal->createLevel);
 	ActivePortal->portalSnapshot = GetActiveSnapshot();

@@ -21,6 +21,7 @@
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/late_barrier.h"
 #include "transaction/reads/lock_yield.h"
+#include "transaction/sessions/writer.h"
 
 /* For each backend, by its place in ProcGlobal: is the snapshot of its parallel query covered? */
 static bool *covered_leaders = NULL;
@@ -227,6 +228,13 @@ late_barrier_query(QueryDesc *query)
 		renew_after_wait(query);
 		return;
 	}
+
+	/*
+	 * A primary has committed everything itself, so a statement's snapshot lacks only concurrent
+	 * commits.  Its clients expect no 40001 in READ COMMITTED.
+	 */
+	if (writer_is_single_primary() && !barrier_is_deferred())
+		return;
 	if (has_waited_late && turn_is_shared())
 		(void) position_of_copy(query->snapshot);	/* refuses a snapshot with a gap */
 	require_read_index(query->snapshot);

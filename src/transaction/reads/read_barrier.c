@@ -291,7 +291,7 @@ may_write_unchecked(const QueryDesc *query)
 static bool
 insert_waits_first(void)
 {
-	return writer_is_multi_primary() && shmem_lags_visibly(turn_applied_index()) && read_lease_index(&(uint64) {0});
+	return writer_is_multi_primary() && shmem_lags_visibly(turn_applied_index()) && read_lease_is_held();
 }
 
 /* Of a transaction with one snapshot, and it is the client's. */
@@ -386,13 +386,20 @@ prepare_snapshot(QueryCall *call, bool runs)
 		renew_query_snapshot(call->query);
 }
 
+pg_attribute_hot static void
+end_planning(void)
+{
+	if (--nesting_level == 0)
+		lock_yield_set_planning(false);
+}
+
 /* ---- hooks ---- */
 
 /* The planner calls STABLE functions for its estimates, and their errors fail the statement. */
 pg_attribute_hot PlannedStmt *
 barrier_plan(planner_hook_type next, PLANNER_PARAMETERS)
 {
-	volatile bool is_outermost = nesting_level == 0;
+	bool		is_outermost = nesting_level == 0;
 	volatile bool has_own_snapshot;
 	PlannedStmt *plan;
 
@@ -412,13 +419,19 @@ barrier_plan(planner_hook_type next, PLANNER_PARAMETERS)
 	{
 		plan = next(PLANNER_ARGUMENTS);
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
-		nesting_level--;
-		if (is_outermost)
-			lock_yield_set_planning(false);
+		/* The error may come from outdated rows, so the client must not take it for final. */
+		if (lock_yield_ended_wait() && ERRCODE_TO_CATEGORY(geterrcode()) != ERRCODE_OPERATOR_INTERVENTION)
+		{
+			errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
+			errhint("The statement was planned during a schema change. Retry the transaction.");
+		}
+		end_planning();
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	end_planning();
 	if (has_own_snapshot)
 		PopActiveSnapshot();
 	return plan;

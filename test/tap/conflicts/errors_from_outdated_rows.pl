@@ -10,7 +10,7 @@ use Test::More;
 use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
-	conf => "quorum.election_timeout = 10s\nquorum.read_lease = 500ms\nenable_seqscan = off");
+	conf => "quorum.election_timeout = 4s\nquorum.read_lease = 500ms");
 my $leader = $cluster->wait_for_leader;
 my ($node) = $cluster->followers;
 $leader->sql(q{
@@ -20,14 +20,17 @@ $leader->sql(q{
 $cluster->wait_applied;
 $node->sql(q{CREATE TABLE own (LIKE seat INCLUDING ALL); INSERT INTO own VALUES (1, 'x', 0)});
 my $session = WaitingSession->new($node);
+$session->run('SET enable_seqscan = off; SET jit = off');
 
-# Runs a statement after the leader has committed a change that the stopped worker has not seen.
+# Runs a statement after the leader has committed a change that the node has not applied.  Without a
+# lease, the node has not even received it.
 sub outcome_after
 {
-	my ($worker, $change, $statement) = @_;
+	my ($lease, $change, $statement) = @_;
 	$leader->sql(q{DELETE FROM seat; INSERT INTO seat VALUES (1, 'a', 0), (2, 'b', 0)});
 	$cluster->wait_applied;
-	my $pid = $node->worker_pid($worker);
+	$node->set_follower_lease($lease);
+	my $pid = $node->worker_pid($lease eq 'on' ? 'apply' : 'consensus');
 	$node->stop_at_rest($pid);
 	$leader->sql($change);
 	$session->send($statement);
@@ -39,7 +42,7 @@ sub outcome_after
 # The change, the statement, and its SQLSTATE without and with a lease.
 my $delete = 'DELETE FROM seat WHERE id = 1';
 my $refill = 'UPDATE seat SET n = 5 WHERE id = 1';
-foreach my $case (
+my @cases = (
 	[ $delete, 'INSERT INTO seat VALUES (1)', '40001', '00000' ],
 	[ $delete, 'INSERT INTO seat VALUES (2)', '23505', '23505' ],
 	[ $refill, 'INSERT INTO seat VALUES (1)', '23505', '23505' ],
@@ -49,29 +52,40 @@ foreach my $case (
 	[ $delete, q{COPY seat (id) FROM PROGRAM 'echo 1'}, '00000', '00000' ],
 	[ $delete, q{UPDATE seat SET name = 'A' WHERE id = 2}, '40001', '00000' ],
 	[ $refill, q{UPDATE seat SET name = 'A' WHERE id = 2}, '23505', '23505' ],
+	[ 'DELETE FROM seat', q{UPDATE seat SET name = 'A' WHERE id = 2}, '40001', '00000' ],
 	[ $refill, 'UPDATE seat SET n = n + 1 WHERE id = 1', '40001', '00000' ],
 	[ $refill, 'UPDATE seat SET n = n - 1 WHERE id = 1', '40001', '00000' ],
 	[ $refill, 'UPDATE seat SET n = n - 1 WHERE id = 2', '23514', '23514' ],
-	[ $refill, 'DELETE FROM seat WHERE id = 1 AND 5 / n = 1', '40001', '00000' ])
+	[ $refill, 'DELETE FROM seat WHERE id = 1 AND 5 / n = 1', '40001', '00000' ]);
+foreach my $lease ('on', 'off')
 {
-	my ($change, $statement, $without_lease, $with_lease) = @$case;
-	is(outcome_after('consensus', $change, $statement), $without_lease, "without a lease: $change; $statement")
-	  or diag($session->error);
+	foreach my $case (@cases)
+	{
+		my ($change, $statement, $without_lease, $with_lease) = @$case;
+		is(outcome_after($lease, $change, $statement), $lease eq 'on' ? $with_lease : $without_lease,
+			"lease $lease: $change; $statement") or diag($session->error);
+	}
 }
 
-# ---- the same holds for the partitions of a replicated schema
+# ---- the same holds for the partitions and exclusion constraints of a replicated schema
 $leader->sql(q{
 	CREATE SCHEMA s;
 	SELECT quorum.replicate_schema('s');
 	CREATE TABLE s.whole (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
 	CREATE TABLE s.part (n int, id int PRIMARY KEY);
 	ALTER TABLE s.whole ATTACH PARTITION s.part DEFAULT;
+	CREATE TABLE s.span (id int PRIMARY KEY, r int4range, EXCLUDE USING gist (r WITH &&));
+	INSERT INTO s.span VALUES (1, '[1,2)'), (2, '[2,3)'), (3, '[3,4)');
 	INSERT INTO s.whole VALUES (1), (2), (3)});
-is(outcome_after('consensus', 'DELETE FROM s.whole WHERE id = 1', 'INSERT INTO s.whole VALUES (1)'),
+is(outcome_after('off', 'DELETE FROM s.whole WHERE id = 1', 'INSERT INTO s.whole VALUES (1)'),
 	'40001', 'a key that is gone from a partition');
-is(outcome_after('consensus', 'DELETE FROM s.whole WHERE id = 2', 'INSERT INTO s.whole VALUES (3)'),
+is(outcome_after('off', 'DELETE FROM s.whole WHERE id = 2', 'INSERT INTO s.whole VALUES (3)'),
 	'23505', 'a key that is still in a partition');
 like($session->error, qr/Key \(id\)=\(3\) already exists/, 'the error names the key');
+is(outcome_after('off', 'DELETE FROM s.span WHERE id = 1', q{INSERT INTO s.span VALUES (9, '[0,2)')}),
+	'40001', 'a range that is free');
+is(outcome_after('off', 'DELETE FROM s.span WHERE id = 2', q{INSERT INTO s.span VALUES (9, '[2,4)')}),
+	'23P01', 'a range that is still taken');
 
 $session->finish;
 done_testing();

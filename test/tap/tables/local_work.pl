@@ -15,9 +15,6 @@ my $leader = $cluster->wait_for_leader;
 $leader->sql(q{
 	CREATE TABLE marked (id int PRIMARY KEY, n int NOT NULL, code numeric, name text, UNIQUE (code, name));
 	INSERT INTO marked VALUES (1, 0, 1, 'a'), (2, 0, 2, 'b');
-	CREATE TABLE emptied (id int PRIMARY KEY);
-	INSERT INTO emptied VALUES (1);
-	SELECT quorum.replicate('emptied');
 	SELECT quorum.replicate('marked')});
 $cluster->wait_applied;
 my ($node) = $cluster->followers;
@@ -180,15 +177,6 @@ $leader->sql('UPDATE marked SET n = n + 1 WHERE id = 1');
 $holder->finish;
 $session->outcome;
 like($session->output, qr/\A$before\n/, 'a commit during partition pruning hides no row');
-
-# ---- waiting_planner_gives_way_to_a_migration
-fall_behind();
-$leader->sql('TRUNCATE emptied');
-$session->send('SELECT count(*) FROM emptied WHERE id < stable_read()');
-$session->wait_until_waiting_or_done;
-resume();
-is($session->outcome, '00000', 'a query whose planner waits is not aborted for its table lock');
-like($session->output, qr/\A0\n/, 'and sees the result');
 $session->finish;
 
 # ---- orphans_are_reported_until_they_are_gone

@@ -1,3 +1,4 @@
+# Tier: check; starts early
 # P4: each way in which PostgreSQL can read a table sees a commit that another node has just
 # acknowledged, and gets no error.  All ways run at once, on a follower that has not applied the
 # commit, in both set-ups, at each isolation level, and with and without a lease.
@@ -252,6 +253,44 @@ sub read_in_all_ways
 	return;
 }
 
+# The planner holds a lock that the awaited commit needs.
+sub plan_during_migration
+{
+	my ($cluster, $node) = @_;
+	my ($patient, $strict) = map { WireClient->new($node) } 1, 2;
+	$latest++;
+	$node->without_apply(sub {
+		$cluster->wait_for_leader->sql(
+			"SET quorum.confirm_ddl = off; BEGIN; ALTER TABLE one ADD n int DEFAULT 7; UPDATE t SET n = $latest; COMMIT");
+		$patient->ask('SELECT *, stable_read() FROM one WHERE id < stable_read()');
+		$strict->ask("SELECT FROM one WHERE id = insist($latest)");
+		wait_until_waiting_or_done($node, $patient, $strict);
+	});
+	is(result_of($patient), "1|7|$latest", 'a planner that waits gives way to a migration');
+	like(result_of($strict), qr/^ERROR:  40001/, 'if an estimate then fails on an old row, the error is not final');
+	$_->close foreach $patient, $strict;
+	return;
+}
+
+# No declaration shows that the index reads a table, and a commit comes after the statement's snapshot.
+sub write_on_busy_primary
+{
+	my ($primary) = @_;
+	my ($holder, $writer) = map { WireClient->new($primary) } 1, 2;
+	$holder->value(qq{
+		CREATE FUNCTION mislabeled(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT n FROM public.t';
+		CREATE TABLE indexed (id int);
+		CREATE INDEX ON indexed (mislabeled(id));
+		SELECT pg_advisory_lock(1)});
+	$writer->ask('INSERT INTO indexed SELECT 1 FROM pg_advisory_xact_lock(1)');
+	QuorumCluster::wait_until('the writer to wait', sub { $primary->sql('SELECT count(*) FROM pg_locks WHERE NOT granted') });
+	$holder->value('INSERT INTO parent VALUES (0)');
+	$holder->close;
+	is($writer->answer, '00000 I', 'the late check fails no statement of a primary');
+	$writer->close;
+	return;
+}
+
 foreach my $setup ('tables', 'server')
 {
 	my $cluster = QuorumCluster->new(nodes => [ map { "$setup$_" } 1 .. 3 ], setup => $setup,
@@ -269,10 +308,16 @@ foreach my $setup ('tables', 'server')
 	$node->sql($written_objects) unless $cluster->is_whole_server;
 	$cluster->wait_applied;
 
-	foreach my $lease ('off')
+	foreach my $lease ('off', 'on')
 	{
+		$node->set_follower_lease($lease);
 		read_in_all_ways($cluster, $node, $_, "$setup, lease $lease")
 		  foreach 'read committed', 'repeatable read', 'serializable';
+	}
+	if ($cluster->is_whole_server)
+	{
+		plan_during_migration($cluster, $node);
+		write_on_busy_primary($leader);
 	}
 	$cluster->cleanup;
 }

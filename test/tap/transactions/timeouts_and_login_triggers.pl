@@ -23,8 +23,8 @@ my ($follower) = $cluster->followers;
 # ---- a_transaction_that_is_committing_has_no_timeout
 my $session = WaitingSession->new($follower);
 $follower->without_apply(sub {
-	$leader->sql('INSERT INTO t VALUES (1)');
 	$session->run('BEGIN; INSERT INTO t VALUES (2)');
+	$leader->sql('INSERT INTO t VALUES (1)');
 	$session->send(q{SET LOCAL transaction_timeout = '1500ms'; COMMIT});
 	$session->wait_until_waiting;
 	sleep(2);    # longer than the limit
