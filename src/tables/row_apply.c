@@ -22,6 +22,8 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/catalog.h"
 #include "catalog/index.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
@@ -38,6 +40,7 @@
 #include "base/util/compat.h"
 #include "base/util/owner_privileges.h"
 #include "ipc/services/service_changes.h"
+#include "log/markers/change_filter.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/sequences.h"
 #include "tables/apply_internal.h"
@@ -256,12 +259,19 @@ row_apply_take_count(void)
 
 /* ---- rows ---- */
 
+static bool
+hides_insertions(const OpenTable *table)
+{
+	return changes_are_reloaded() && RelationIsLogicallyLogged(table->relation);
+}
+
 static void
 insert_row(OpenTable *table, WriteSetReader *reader)
 {
 	writeset_read_row(reader, table->relation, table->new_slot);
 	apply_note_row(table->shown_key, table->new_slot);
-	table_tuple_insert(table->relation, table->new_slot, GetCurrentCommandId(true), table->insert_options, NULL);
+	table_tuple_insert(table->relation, table->new_slot, GetCurrentCommandId(true),
+					   table->insert_options | (hides_insertions(table) ? TABLE_INSERT_NO_LOGICAL : 0), NULL);
 	own_indexes_insert(table->result, table->are_own, table->new_slot, table->estate, false, INDEXES_ALL);
 	service_changes_note(table->relation, NULL, table->new_slot, true);
 	whole_row_note_stored(&table->finder, table->new_slot);
@@ -488,8 +498,9 @@ insert_in_run(OpenTable *table, WriteSetReader *reader)
 	}
 	apply_note_relation(RelationGetRelid(table->relation));
 
-	/* Other operations of an entry read the tables of the services. */
-	if (run.single_rows >= MIN_INSERT_RUN && service_table_of(table->relation) == SERVICE_TABLE_COUNT)
+	/* Other operations of an entry read the tables of the services.  A multi-insert is always decoded. */
+	if (run.single_rows >= MIN_INSERT_RUN && service_table_of(table->relation) == SERVICE_TABLE_COUNT &&
+		!hides_insertions(table))
 	{
 		add_pending_row(table, reader);
 		return;

@@ -17,6 +17,8 @@
 #include "base/util/compat_replication.h"
 #include "log/markers/change_filter.h"
 
+static bool is_reloading = false;
+
 bool
 changes_set_muted(bool is_muted)
 {
@@ -25,6 +27,19 @@ changes_set_muted(bool is_muted)
 	if (quorum_cluster_slots)
 		SESSION_ORIGIN = is_muted ? DoNotReplicateId : InvalidReplOriginId;
 	return was_muted;
+}
+
+void
+changes_set_reloading(bool reloads)
+{
+	is_reloading = reloads;
+	(void) changes_set_muted(reloads);
+}
+
+bool
+changes_are_reloaded(void)
+{
+	return is_reloading;
 }
 
 bool

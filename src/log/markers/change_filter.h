@@ -26,6 +26,13 @@
  */
 extern bool changes_set_muted(bool is_muted);
 
+/*
+ * Around the rows that a replica loads again after a rewrite.  The writer's WAL has no decodable changes
+ * for them, so they are hidden from every slot and plugin.  The first function also mutes or unmutes.
+ */
+extern void changes_set_reloading(bool reloads);
+extern bool changes_are_reloaded(void);
+
 /* ---- while decoding ---- */
 
 /* Zero it and set the context when decoding starts. */

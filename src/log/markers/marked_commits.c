@@ -112,7 +112,7 @@ void
 mark_entry_end(uint64 index)
 {
 	if (am_apply_worker)
-		(void) changes_set_muted(false);
+		changes_set_reloading(false);
 	if (!writes_markers())
 		return;
 
@@ -171,7 +171,7 @@ void
 marked_commits_at_abort(void)
 {
 	if (am_apply_worker)
-		(void) changes_set_muted(false);
+		changes_set_reloading(false);
 	if (is_open)
 		end_transaction(false);
 }

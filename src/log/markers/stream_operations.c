@@ -163,19 +163,19 @@ read_operation(WriteSetReader *reader, bool applies)
 	uint8		kind = writeset_read_u8(reader);
 
 	if (kind == KIND_MESSAGE)
-		read_message(reader, applies);
+		read_message(reader, applies && quorum_cluster_slots);
 	else if (kind == KIND_TRUNCATE)
-		read_truncate(reader, applies);
+		read_truncate(reader, applies && quorum_cluster_slots);
 	else if (kind != KIND_MUTE && kind != KIND_UNMUTE)
 		writeset_malformed("unknown operation for logical decoding");
 	else if (applies)
-		(void) changes_set_muted(kind == KIND_MUTE);
+		changes_set_reloading(kind == KIND_MUTE);
 }
 
 void
 stream_operation_apply(WriteSetReader *reader)
 {
-	read_operation(reader, quorum_cluster_slots);
+	read_operation(reader, true);
 }
 
 void

@@ -2,13 +2,13 @@
  * stream_operations.h
  *	  WRITESET_STREAM: what the writer tells the other nodes, so that they decode its entry as it does.
  *
- * These operations change no table.  A node with quorum.cluster_slots off ignores them.
+ * These operations change no table.  A node with quorum.cluster_slots off ignores 'M' and 'T'.
  *
  * After the operation and u64 0 comes a u8 kind, and then:
  *	 'M'  a logical message: u32 length and prefix, u32 length and content
  *	 'T'  a TRUNCATE: u8 flags, u32 count, and for each table its u64 table_id.  A partitioned table
  *		  has none, so it is u64 0, text schema and text name.
- *	 '('  the rows that follow are muted (change_filter.h)
+ *	 '('  the rows that follow are reloaded, and never decoded (change_filter.h)
  *	 ')'  the end of that
  */
 #ifndef QUORUM_STREAM_OPERATIONS_H

@@ -23,7 +23,7 @@ extern void ddl_rows_after(DdlStatement *statement);
 
 /*
  * Adds all rows of a table to the write set as insertions. The caller has locked out other writers.
- * is_decoded says whether cluster slots on the other nodes are to show the rows.
+ * is_decoded says whether logical decoding on the other nodes is to show the rows.
  */
 extern void ddl_send_rows(Oid relid, uint64 table_id, bool is_decoded);
 

@@ -12,6 +12,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/node/log_format.h"
 #include "log/markers/markers.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/relations/new_table_rows.h"
@@ -22,7 +23,7 @@ void
 new_table_watch_begin(NewTableWatch *watch, bool expects_table)
 {
 	*watch = (NewTableWatch) {.outer = innermost,
-	.expects_table = expects_table && markers_in_write_sets()};
+	.expects_table = expects_table && log_format_in_force() >= LOG_FORMAT_CLUSTER_SLOTS};
 	innermost = watch;
 }
 
