@@ -17,6 +17,7 @@
 #include "log/rows/table_rows.h"
 #include "tables/apply_internal.h"
 #include "tables/existing_copy.h"
+#include "tables/referenced_rows.h"
 
 #define OTHER_ROWS "local table \"%s.%s\" has other rows than the table that was marked"
 
@@ -69,6 +70,8 @@ existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite)
 		if (!may_overwrite)
 			return false;
 
+		referenced_rows_remember(relid, false);
+
 		/* With TRUNCATE, a transaction that has an older snapshot would find the table empty. */
 		relation = table_open(relid, RowExclusiveLock);
 		table_apply_delete_rows(relation);
@@ -107,8 +110,10 @@ existing_copy_report(const NewTable *table)
 					 "the cluster's rows.")));
 }
 
-bool
+const char *
 existing_copy_stops_apply(const ErrorData *error)
 {
-	return error->message_id != NULL && strcmp(error->message_id, OTHER_ROWS) == 0;
+	if (referenced_rows_were_refused(error))
+		return error->detail;
+	return error->message_id != NULL && strcmp(error->message_id, OTHER_ROWS) == 0 ? error->message : NULL;
 }

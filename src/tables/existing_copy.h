@@ -28,8 +28,10 @@ extern bool existing_copy_take_rows(Oid relid, const NewTable *table, bool may_o
 extern bool existing_copy_has_rows(uint64 table_id);
 extern void existing_copies_forget(void);
 
-/* Raises the error that stops apply at a copy with other rows; the second function recognizes it. */
+/* Raises the error that stops apply at a copy with other rows. */
 pg_noreturn extern void existing_copy_report(const NewTable *table);
-extern bool existing_copy_stops_apply(const ErrorData *error);
+
+/* For that error and that of referenced_rows_check(), the text for quorum.problems; otherwise NULL. */
+extern const char *existing_copy_stops_apply(const ErrorData *error);
 
 #endif							/* QUORUM_EXISTING_COPY_H */

@@ -59,6 +59,7 @@
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
 #include "tables/name_conflicts.h"
+#include "tables/referenced_rows.h"
 #include "tables/table_definition.h"
 #include "tables/table_dependents.h"
 
@@ -280,6 +281,10 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 	reason = OidIsValid(relid) ? unfit_reason(relid, new_table, is_own || marking != NULL) : NULL;
 	if (OidIsValid(relid) && reason == NULL)
 		reason = prepare_rows(relid, new_table, marking, is_own);
+
+	/* The origin's own table, and a copy that unreplicate() has left, only have older versions of the rows. */
+	if (reason != NULL && is_in_use && !is_own && !OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)))
+		referenced_rows_remember(relid, false);
 	was_here = OidIsValid(relid) && (reason == NULL || name_conflict_take_over(relid, new_table, reason, unfinished));
 	if (was_here)
 	{
@@ -427,6 +432,7 @@ activate_table(uint64 table_id, int64 row_count, uint64 log_index)
 				 errmsg("the copy of table \"%s\" has %lld rows instead of %lld",
 						RelationGetRelationName(relation), (long long) found_rows, (long long) row_count)));
 	table_close(relation, NoLock);
+	(void) referenced_rows_check(relid);
 	name_conflict_drop_saved_rows(relid);
 	replicated_table_activate_locally(relid, table_id, row_count);
 	(void) interleaving_begin(relid);

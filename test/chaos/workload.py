@@ -221,7 +221,7 @@ class Release(Client):
 
 
 class Marker(Client):
-    """Creates a table and a view of it on each server that answers, and then marks the table."""
+    """Creates a table, a view and a foreign key on each server that answers, and then marks the table."""
     think_time = 3
 
     def connect(self):
@@ -240,11 +240,17 @@ class Marker(Client):
         cluster.marked.add(table)
         self.journal.counts['marked copies'] += 1
         self.run_on(origin, f'INSERT INTO {table} VALUES (-1)')
+        with contextlib.suppress(Failure):
+            self.run_on(origin, "SET check_function_bodies = off; SELECT set_config('search_path', '', false);"
+                                f'INSERT INTO public.{table} VALUES (-2)')
+            self.journal.report('local', 'a restore has written to a marked table that has rows', (origin.name, table))
 
     @staticmethod
     def definition(table, rows):
         return (f'CREATE TABLE {table} (id int PRIMARY KEY, v text); CREATE VIEW site.{table} AS TABLE {table};'
                 f'INSERT INTO {table} SELECT g, md5(g::text) FROM generate_series(1, {rows}) g;'
+                f'CREATE TABLE site.uses_{table} (id int REFERENCES {table});'
+                f'INSERT INTO site.uses_{table} SELECT 3 WHERE {rows} >= 3;'
                 f"INSERT INTO site.inventory VALUES ('view {table}')")
 
     def run_on(self, node, text):

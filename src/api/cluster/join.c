@@ -41,6 +41,7 @@
 #include "ipc/proposals/turn.h"
 #include "log/sequences/interleaving.h"
 #include "schema/databases/database_files.h"
+#include "tables/referenced_rows.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
 #include "transaction/sessions/refusal.h"
@@ -458,7 +459,7 @@ wait_for_own_sequences(void)
 }
 
 static void
-report_kept_rows(void)
+report_kept_rows(const char *node_name)
 {
 	SnapshotProgress progress;
 
@@ -467,6 +468,8 @@ report_kept_rows(void)
 			(errmsg("the tables of node \"%s\" were taken over: " UINT64_FORMAT " rows kept, " UINT64_FORMAT " copied, " UINT64_FORMAT " deleted",
 					progress.donor, progress.rows_kept, progress.rows_copied, progress.rows_deleted),
 			 errdetail("The server log has the counts for each table.")));
+	if (progress.changed_references[0] != '\0')
+		referenced_rows_warn(node_name, progress.changed_references);
 }
 
 static void
@@ -511,7 +514,7 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	if (is_unguarded)
 		physical_copy_check_definitions();
 	if (start.rows.table_count > 0)
-		report_kept_rows();
+		report_kept_rows(node_name);
 	ereport(NOTICE,
 			(wishes->as_witness && wishes->as_voter ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
 			 : wishes->as_voter ? errmsg("node \"%s\" has caught up and votes", node_name)

@@ -33,6 +33,7 @@
 #include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/former_member.h"
@@ -184,6 +185,24 @@ missed_renames(PeerConnection *leader)
 	return renames;
 }
 
+/*
+ * Has the leader's cluster all commits of this server's tables?  Not if they were local ones in between,
+ * nor after a recovery or a restore, which may have lost rows and given their keys to others.
+ */
+static bool
+shares_history_with(PeerConnection *leader)
+{
+	const FormerMember *earlier = former_member_get();
+	bool		is_repeated = earlier != NULL && earlier->has_same_history;
+	Lineage		own;
+
+	return (is_repeated || replicated_tables_exist()) && lineage_of_database(&own) &&
+		peer_extension_is_at_least(leader, "1.2") &&
+		peer_query(leader, "SELECT FROM quorum.lineage WHERE cluster_id = $1 AND branch = $2", 2,
+				   (const char *[]) {psprintf(INT64_FORMAT, own.cluster_id),
+				   psprintf(INT64_FORMAT, own.branch)})->row_count > 0;
+}
+
 /* What the initial sync has done with the copies of tables that the cluster no longer has. */
 static void
 report_obsolete_copies(const List *copies, const List *names)
@@ -252,6 +271,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	char	   *via;
 	PeerConnection *leader;
 	List	   *renames;
+	bool		has_same_history;
 	List	   *copies;
 	List	   *names = NIL;
 	ListCell   *cell;
@@ -274,6 +294,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	writer_outlive_change();
 	leader = connect_to_leader(via);
 	renames = missed_renames(leader);
+	has_same_history = shares_history_with(leader);
 	remove_predecessors(leader, node_name, conninfo);
 	inherited_logins_disable(leader, node_name, conninfo);	/* after leaving, nothing shows that this is a copy */
 	peer_close(leader);
@@ -287,7 +308,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));
 	CommandCounterIncrement();
-	former_tables_remember(copies);
+	former_tables_remember(copies, has_same_history);
 	SPI_commit();
 
 	/* The join tries out the cluster's table definitions, whatever the session's default is. */

@@ -9,8 +9,8 @@
  *
  * Must never change anything: all that is tried is rolled back.
  *
- * Locks: SHARE ROW EXCLUSIVE on the copies; what the tables need (table_needs.h); briefly, those of
- * table_incoming.c.
+ * Locks: SHARE ROW EXCLUSIVE on the copies, or EXCLUSIVE if their rows will be replaced; what the tables
+ * need (table_needs.h); briefly, those of table_incoming.c.
  */
 #include "postgres.h"
 
@@ -39,6 +39,7 @@
 #include "schema/locks/remote_waits.h"
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
+#include "tables/referenced_rows.h"
 #include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
 
@@ -51,6 +52,7 @@ typedef struct Finding
 {
 	IncomingTable table;
 	TableSum	origin_sum;
+	bool		overwrite;
 	Oid			copy;			/* the relation of that name, or InvalidOid */
 	bool		has_rows;
 	char	   *refusal;
@@ -104,6 +106,7 @@ read_request(const bytea *request)
 		finding->table = (IncomingTable) {table->schema_name, table->table_name,
 			writeset_read_text(&reader), table->definition};
 		finding->origin_sum = table->sum;
+		finding->overwrite = marking.overwrite;
 		findings = lappend(findings, finding);
 	}
 	return findings;
@@ -240,9 +243,9 @@ acceptable_copies(const List *findings)
 
 /* ---- rows ---- */
 
-/* Returns the checksums of the copy's buckets, or NULL if it is empty or has the origin's rows. */
+/* Returns ANSWER_BUCKETS, or NULL if the copy is empty or has the origin's rows. */
 static bytea *
-compare_rows(const Finding *finding, uint64 *row_count)
+compare_rows(const Finding *finding, const List *copies, uint64 *row_count)
 {
 	const TableSum *sum = finding->has_rows ? existing_copy_sums(finding->copy, 0) : NULL;
 	StringInfoData bytes;
@@ -253,6 +256,12 @@ compare_rows(const Finding *finding, uint64 *row_count)
 	pq_begintypsend(&bytes);
 	bucket_sums_put(&bytes, existing_copy_sums(finding->copy, TABLE_ROWS_MAX_BUCKETS),
 					TABLE_ROWS_MAX_BUCKETS);
+	if (finding->overwrite)
+	{
+		/* Keeps out the checks of foreign keys, because apply would stop at a new reference. */
+		LockRelationOid(finding->copy, ExclusiveLock);
+		referenced_rows_put(&bytes, finding->copy, copies);
+	}
 	return pq_endtypsend(&bytes);
 }
 
@@ -297,7 +306,7 @@ put_answer(ReturnSetInfo *result, const Finding *finding, const List *copies)
 	/* An empty copy that has appeared during the check is not locked, and must not be read. */
 	if (finding->refusal == NULL && list_member_oid(copies, finding->copy))
 	{
-		values[ANSWER_BUCKETS] = PointerGetDatum(compare_rows(finding, &row_count));
+		values[ANSWER_BUCKETS] = PointerGetDatum(compare_rows(finding, copies, &row_count));
 		values[ANSWER_SEQUENCES] = PointerGetDatum(sequence_positions(finding->copy));
 		values[ANSWER_REFERENCING] = text_or_null(referencing_tables(finding->copy, copies));
 	}

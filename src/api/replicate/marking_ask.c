@@ -22,6 +22,7 @@
 #include "log/sequences/sequences.h"
 #include "schema/locks/remote_waits.h"
 #include "tables/existing_copy.h"
+#include "tables/referenced_rows.h"
 #include "transaction/remote/same_types.h"
 #include "transaction/remote/same_values.h"
 
@@ -32,6 +33,7 @@ typedef struct Answer
 	const NewTable *table;
 	Oid			relid;
 	char	  **columns;		/* by AnswerColumn */
+	ReferenceChanges references;	/* with overwrite */
 } Answer;
 
 /*
@@ -91,6 +93,28 @@ decode_bytes(const char *hex, WriteSetReader *reader)
 	pfree(bytes);
 }
 
+static ReferenceChanges
+compare_references(const Answer *answer)
+{
+	WriteSetReader reader;
+
+	decode_bytes(answer->columns[ANSWER_BUCKETS], &reader);
+	pfree(bucket_sums_get(&reader.data, TABLE_ROWS_MAX_BUCKETS));
+	if (reader.data.cursor < reader.data.len)
+		return referenced_rows_compare(&reader, answer->relid);
+
+	/* Release 1.4 only names the referencing tables, and checks nothing when it applies the marking. */
+	if (internal_query_value("SELECT 1 FROM pg_index WHERE indrelid = $1 AND indisunique AND NOT indisprimary",
+							 OID_PARAMETER(answer->relid)) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node \"%s\" cannot accept table \"%s\"", answer->node->name, answer->table->table_name),
+				 errdetail("That node cannot check whether the rows of %s would reference other rows than before.",
+						   answer->columns[ANSWER_REFERENCING]),
+				 errhint("Upgrade that node to pg_quorum 1.5, or make the rows equal.")));
+	return (ReferenceChanges) {.changed = psprintf("That may concern %s.", answer->columns[ANSWER_REFERENCING])};
+}
+
 static List *
 ask_node(const ReachedNode *node, const char *request, const Marking *marking, const List *relids)
 {
@@ -113,6 +137,8 @@ ask_node(const ReachedNode *node, const char *request, const Marking *marking, c
 					(errcode(ERRCODE_PROTOCOL_VIOLATION),
 					 errmsg("node \"%s\" has not answered for all tables", node->name)));
 		*answer = (Answer) {node, list_nth(marking->tables, i), list_nth_oid(relids, i), row};
+		if (marking->overwrite && row[ANSWER_BUCKETS] != NULL && row[ANSWER_REFERENCING] != NULL)
+			answer->references = compare_references(answer);
 		answers = lappend(answers, answer);
 	}
 	return answers;
@@ -182,6 +208,7 @@ report_refusals(const List *answers, bool overwrite)
 {
 	const Answer *first = NULL;
 	bool		rows_differ = false;
+	bool		reassigns = false;
 	bool		lacks_objects = false;
 	StringInfoData detail;
 	ListCell   *cell;
@@ -197,6 +224,11 @@ report_refusals(const List *answers, bool overwrite)
 		{
 			reason = describe_rows(answer);
 			rows_differ = true;
+		}
+		if (reason == NULL && answer->references.reassigned != NULL)
+		{
+			reason = answer->references.reassigned;
+			reassigns = true;
 		}
 		if (reason == NULL)
 			continue;
@@ -215,7 +247,7 @@ report_refusals(const List *answers, bool overwrite)
 				 lacks_objects ? errhint("Create the missing objects on each node. They are not copied with a table.") :
 				 rows_differ ? errhint("Make the rows equal, or call quorum.replicate_tables() with overwrite => true "
 									   "on the node whose rows are right. That deletes the rows of the other nodes.") :
-				 errhint(CONFLICT_HINT)));
+				 reassigns ? errhint(RENUMBER_HINT) : errhint(CONFLICT_HINT)));
 }
 
 void
@@ -270,14 +302,12 @@ warn_of_other_access(const Answer *answer)
 static void
 report_overwrite(const Answer *answer)
 {
-	const char *referencing = answer->columns[ANSWER_REFERENCING];
-
-	ereport(referencing != NULL ? WARNING : NOTICE,
+	ereport(NOTICE,
 			(errmsg("the rows of table \"%s\" on node \"%s\" are replaced at commit",
 					answer->table->table_name, answer->node->name),
-			 errdetail_internal("%s", describe_rows(answer)),
-			 referencing != NULL ?
-			 errhint("Check the rows of %s on that node. They may reference rows that are gone.", referencing) : 0));
+			 errdetail_internal("%s", describe_rows(answer))));
+	if (answer->references.changed != NULL)
+		referenced_rows_warn(answer->node->name, answer->references.changed);
 }
 
 /* The commit tells all nodes how far this node's sequences are, so that is enough for all of them. */

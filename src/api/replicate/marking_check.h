@@ -19,7 +19,8 @@ typedef enum AnswerColumn
 	ANSWER_REFUSAL,				/* why the node cannot take the table */
 	ANSWER_HAS_COPY,
 	ANSWER_ROW_COUNT,			/* of the copy */
-	ANSWER_BUCKETS,				/* its checksums, if it has rows and they differ from the origin's */
+	ANSWER_BUCKETS,				/* its checksums, if it has rows and they differ from the origin's;
+								 * with overwrite, release 1.5 appends referenced_rows_put() */
 	ANSWER_SEQUENCES,			/* the positions of its sequences: see sequences_put_values() */
 	ANSWER_REFERENCING,			/* the local tables with a foreign key to it */
 	ANSWER_ACCESS,				/* table_access() of the copy, or of the table that would be created */

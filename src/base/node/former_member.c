@@ -29,6 +29,7 @@
 #define FLAG_REPORTS_STANDBY 1
 #define FLAG_REJOINING 2
 #define FLAG_WHOLE_DATABASES 4
+#define FLAG_SAME_HISTORY 8
 
 static pg_atomic_uint64 *change_count = NULL;
 
@@ -61,6 +62,7 @@ decode(const StringInfoData *bytes, FormerMember *record)
 	flags = word_at(bytes, 1);
 	record->must_report_standby = (flags & FLAG_REPORTS_STANDBY) != 0;
 	record->is_rejoining = (flags & FLAG_REJOINING) != 0;
+	record->has_same_history = (flags & FLAG_SAME_HISTORY) != 0;
 	record->has_whole_databases = (flags & FLAG_WHOLE_DATABASES) != 0;
 	for (uint32 left = word_at(bytes, 3); left > 0 && start + COPY_WORDS <= crc_place; left--, start += COPY_WORDS)
 	{
@@ -126,6 +128,7 @@ write_file(const FormerMember *record)
 	pq_sendint32(&bytes, VERSION);
 	pq_sendint32(&bytes, (record->must_report_standby ? FLAG_REPORTS_STANDBY : 0) |
 				 (record->is_rejoining ? FLAG_REJOINING : 0) |
+				 (record->has_same_history ? FLAG_SAME_HISTORY : 0) |
 				 (record->has_whole_databases ? FLAG_WHOLE_DATABASES : 0));
 	pq_sendint32(&bytes, list_length(record->databases));
 	pq_sendint32(&bytes, list_length(record->copies));

@@ -39,6 +39,7 @@ typedef struct FormerMember
 {
 	bool		must_report_standby;	/* the cluster was in single-primary mode */
 	bool		is_rejoining;
+	bool		has_same_history;	/* the cluster that it rejoins has all commits of its tables */
 	bool		has_whole_databases;	/* otherwise only the tables below were replicated */
 	List	   *databases;		/* OIDs; NIL stands for all, if the file is damaged */
 	List	   *tags;			/* of those databases, as OIDs; 0 unless a join may take the database back */

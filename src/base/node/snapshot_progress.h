@@ -48,6 +48,7 @@ typedef struct SnapshotProgress
 	uint32		attempts;
 	TimestampTz started_at;		/* of this attempt */
 	TimestampTz changed_at;		/* when the phase was entered */
+	char		changed_references[2048];	/* the result of referenced_rows_check() */
 } SnapshotProgress;
 
 static inline const char *

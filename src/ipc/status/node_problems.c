@@ -116,7 +116,8 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_COPY_DIFFERS] = {
 		"copy_differs", "has stopped, because its copy of a newly marked table has other rows",
-		"Save the rows that you need, and empty the table on that node. It then receives the cluster's rows."
+		"On that node, renumber the rows that local tables reference, or save the rows that you need and empty "
+		"the table. It then receives the cluster's rows."
 	},
 	[PROBLEM_LOCAL_OBJECT_BLOCKS] = {
 		"local_object_blocks", "waits because a local object blocks a replicated change",

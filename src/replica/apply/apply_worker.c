@@ -89,6 +89,7 @@
 #include "replica/resync/snapshot_donor.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "tables/apply_internal.h"
+#include "tables/existing_copy.h"
 #include "tables/index_builder.h"
 #include "tables/own_indexes.h"
 #include "transaction/capture/effects/xid_floor.h"
@@ -138,7 +139,10 @@ show_error(const char *message)
 	shmem_set_error(ERROR_OF_APPLY, message);
 	state.error_shown = message != NULL;
 	if (message == NULL)
+	{
 		node_problem_clear(PROBLEM_LOCAL_OBJECT_BLOCKS);
+		node_problem_clear(PROBLEM_COPY_DIFFERS);
+	}
 }
 
 static void
@@ -564,6 +568,7 @@ handle_failed_copy(const ErrorData *error)
 	{
 		show_error(describe_error("copying the tables from another node: ", error));
 		node_problem_set_or_clear(PROBLEM_LOCAL_OBJECT_BLOCKS, public_error_blocker(error));
+		node_problem_set_or_clear(PROBLEM_COPY_DIFFERS, existing_copy_stops_apply(error));
 		resync_after_catch_up_error(error->sqlerrcode, describe_error("", error));
 	}
 	state.copies = state.resyncs = false;

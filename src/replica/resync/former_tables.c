@@ -54,15 +54,16 @@ former_tables_list(void)
 }
 
 void
-former_tables_remember(const List *tables)
+former_tables_remember(const List *tables, bool has_same_history)
 {
 	const FormerMember *earlier = former_member_get();
 	FormerMember record;
 	ListCell   *cell;
 
-	if (tables == NIL || earlier == NULL)
+	if (earlier == NULL)
 		return;
 	record = *earlier;
+	record.has_same_history = has_same_history;
 	record.copies = NIL;
 	foreach(cell, tables)
 	{
@@ -92,6 +93,15 @@ former_table_by_id(uint64 table_id)
 			return get_rel_name(copy.relid) != NULL && hash_name(copy.relid) == copy.name_hash ? copy.relid : InvalidOid;
 	}
 	return InvalidOid;
+}
+
+bool
+former_table_is_only_older(uint64 table_id, Oid relid)
+{
+	const FormerMember *record = former_member_get();
+
+	return record != NULL && record->has_same_history && list_member_oid(record->tables, relid) &&
+		(relation_has_replicated_schema(relid) || former_table_by_id(table_id) == relid);
 }
 
 List *

@@ -16,13 +16,16 @@
 
 /* Call the first before leaving, and the second with its result once the tables have the cluster's names. */
 extern List *former_tables_list(void);
-extern void former_tables_remember(const List *tables);
+extern void former_tables_remember(const List *tables, bool has_same_history);
 
 /* InvalidOid if there is no such copy, or if a user has renamed it since, perhaps to save its rows. */
 extern Oid	former_table_by_id(uint64 table_id);
 
 /* All copies that the previous function finds (FormerCopy *). */
 extern List *former_tables_remembered(void);
+
+/* Is the relation an earlier state of the cluster's table, without any write of its own? */
+extern bool former_table_is_only_older(uint64 table_id, Oid relid);
 
 /* In the initial sync: drops the copies that the donor's history has dropped.  Its tables are sorted by ID. */
 extern void former_tables_drop_obsolete(const List *history, const List *sorted_tables);

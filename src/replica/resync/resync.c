@@ -119,7 +119,7 @@ why_incurable(const ErrorData *error, bool is_transient)
 	if ((contains(error->filename, "extension.c") && !is_about_name) ||
 		contains(error->filename, "dfmgr.c"))
 		return "a resync cannot install a missing package";
-	if (existing_copy_stops_apply(error))
+	if (existing_copy_stops_apply(error) != NULL)
 		return "it would replace rows that only this node has";
 	if (is_transient)
 		return "a resync cannot cure a shortage of resources, a lock conflict or a missing file";
@@ -266,7 +266,7 @@ resync_note_failure(uint64 index, const ErrorData *error, bool is_transient)
 	const char *obstacle = why_incurable(error, is_transient);
 
 	if (!is_transient)
-		node_problem_set_or_clear(PROBLEM_COPY_DIFFERS, existing_copy_stops_apply(error) ? error->message : NULL);
+		node_problem_set_or_clear(PROBLEM_COPY_DIFFERS, existing_copy_stops_apply(error));
 	if (index != failure.index)
 		failure = (Failure) {.index = index, .since_us = monotonic_us()};
 	if (obstacle == NULL)

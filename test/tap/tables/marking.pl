@@ -84,7 +84,7 @@ $n1->refuses('an ordinary owner does not replace the rows of a superuser', q{SEL
 	'55000', qr/belongs to a superuser/);
 $n1->sql('ALTER TABLE price OWNER TO CURRENT_USER');
 like(succeeds($n1, q{SELECT quorum.replicate_tables('{price}', overwrite => true)}, 'overwrite accepts other rows'),
-	qr/WARNING: .*on node "n3" are replaced.*Check the rows of public\.sale/s, 'and warns of local foreign keys');
+	qr/\A(?!.*local rows on).*on node "n3" are replaced/s, 'and names no local rows, since the referenced row stays');
 $cluster->all_show('TABLE total', 60, 'the rows are replaced in place');
 is($n2->sql('INSERT INTO price (cents) VALUES (0) RETURNING id > 9001'), 't', 'no node repeats a number that another has drawn');
 
