@@ -176,8 +176,8 @@ name_conflict_is_in_use(Oid relid)
 }
 
 /* Only the table's owner can read the copy, because it has no policies. */
-static void
-save_rows(Oid relid)
+void
+name_conflict_save_rows(Oid relid)
 {
 	char	   *name = qualified_name_of(relid);
 	char	   *schema;
@@ -276,7 +276,7 @@ name_conflict_take_over(Oid relid, NewTable *table, const char *reason, List **u
 	{
 		if (defined_table_difference(relid, table->definition) == NULL)
 		{
-			save_rows(relid);
+			name_conflict_save_rows(relid);
 			table_apply_renew(relid);
 			return true;
 		}
@@ -284,7 +284,7 @@ name_conflict_take_over(Oid relid, NewTable *table, const char *reason, List **u
 		/* Without local objects a new table is better: it has the origin's indexes, policies and privileges. */
 		if (OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) && table_dependents_describe(relid) != NULL)
 		{
-			save_rows(relid);
+			name_conflict_save_rows(relid);
 			return name_conflict_conform(relid, table, unfinished);
 		}
 	}

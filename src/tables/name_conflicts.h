@@ -44,6 +44,9 @@ extern bool name_conflict_conform(Oid relid, NewTable *table, List **unfinished)
 /* Has the table rows, or was it replicated before?  The privileges of any other one were not given for these rows. */
 extern bool name_conflict_is_in_use(Oid relid);
 
+/* Copies the rows of a locked table, if it has any, into its schema set_aside_<OID>. */
+extern void name_conflict_save_rows(Oid relid);
+
 /* After the cluster's rows have arrived: drops the rows that were saved, if the table has all of them again. */
 extern void name_conflict_drop_saved_rows(Oid relid);
 

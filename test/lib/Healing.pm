@@ -50,7 +50,7 @@ sub outlast_retention
 {
 	my ($machine, $writer, @others) = @_;
 	$writer->sql('CREATE TABLE ballast (v text)');
-	Lifecycle::stop($machine);
+	Lifecycle::stop($machine) if $machine->postmaster;
 	my $needed = $writer->sql('SELECT chosen_index + 1 FROM quorum.status');
 	configure($_, %SHORT_RETENTION) foreach $writer, @others;
 

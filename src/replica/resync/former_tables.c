@@ -12,15 +12,19 @@
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/instance.h"
+#include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/former_member.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
+#include "ipc/apply/rows_to_keep.h"
 #include "replica/resync/former_tables.h"
 #include "replica/resync/missed_ddl.h"
 #include "replica/resync/snapshot_internal.h"
+#include "schema/dump/schema_rebuild.h"
 #include "tables/table_dependents.h"
 
 static List *listed;
@@ -117,6 +121,50 @@ former_tables_remembered(void)
 		if (!OidIsValid(former_table_by_id(((FormerCopy *) lfirst(cell))->table_id)))
 			copies = foreach_delete_current(copies, cell);
 	return copies;
+}
+
+/* ---- local tables that the cluster has come to replicate ---- */
+
+bool
+former_tables_are_listed(void)
+{
+	const FormerMember *record = rows_to_keep_pending() && own_database_tag() == 0 ? former_member_get() : NULL;
+
+	/* An independent server's record also claims the whole database if a listed table is gone. */
+	return record != NULL && record->is_rejoining && (!record->has_whole_databases || record->tables != NIL);
+}
+
+bool
+former_table_was_local(Oid relid)
+{
+	return former_tables_are_listed() && !list_member_oid(former_member_get()->tables, relid) &&
+		get_rel_namespace(relid) != get_namespace_oid("quorum", false);
+}
+
+/* Without the tables whose rows stay local in a replicated schema too, and which the record thus lacks. */
+static const char schema_tables_query[] =
+	"SELECT c.oid FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace"
+	" WHERE $1 IN (nspname, '') AND c.oid >= 16384 AND relkind = 'r' AND relpersistence = 'p'"
+	" AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))"
+	" AND NOT EXISTS (SELECT FROM pg_seclabel WHERE (classoid, objoid) IN ((c.tableoid, c.oid), (n.tableoid, n.oid))"
+	"  AND (provider = '" LOCAL_OBJECT_PROVIDER "' OR label = 'local rows'))";
+
+void
+former_tables_protect_local(const List *schemas)
+{
+	ListCell   *schema;
+	ListCell   *table;
+
+	if (!former_tables_are_listed())
+		return;
+	foreach(schema, schemas)
+	{
+		const char *name = ((const SchemaRecord *) lfirst(schema))->schema_name;
+
+		foreach(table, internal_query_texts(schema_tables_query, TEXT_PARAMETER(name)))
+			if (former_table_was_local(atooid(lfirst(table))))
+				schema_rebuild_refuse_drop(qualified_name_of(atooid(lfirst(table))));
+	}
 }
 
 /* ---- tables that the cluster no longer has ---- */

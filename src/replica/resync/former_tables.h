@@ -30,4 +30,13 @@ extern bool former_table_is_only_older(uint64 table_id, Oid relid);
 /* In the initial sync: drops the copies that the donor's history has dropped.  Its tables are sorted by ID. */
 extern void former_tables_drop_obsolete(const List *history, const List *sorted_tables);
 
+/* Is this the initial sync of an independent server's rejoin, which knows the tables that were replicated? */
+extern bool former_tables_are_listed(void);
+
+/* If so, was this table not among them? */
+extern bool former_table_was_local(Oid relid);
+
+/* Raises an error if such a table is in one of the donor's schemas (SchemaRecord), whose copy would replace it. */
+extern void former_tables_protect_local(const List *schemas);
+
 #endif							/* QUORUM_FORMER_TABLES_H */

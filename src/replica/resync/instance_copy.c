@@ -24,6 +24,7 @@
 #include "schema/databases/database_stage.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/schema_copy.h"
+#include "tables/table_dependents.h"
 #include "transaction/remote/catalog_difference.h"
 
 /* The first attempt, one without the rows that are here, and one without the definitions. */
@@ -214,7 +215,7 @@ try_database(const SnapshotReceiver *receiver, const DatabaseRecord *database, b
 		.snapshot_handle = receiver->instance->snapshot_handle,
 		.is_trial = is_trial,
 		.is_demanded = receiver->demand != NULL,
-		.may_drop_local_objects = receiver->demand != NULL && receiver->demand->may_drop_local_objects
+		.may_drop_local_objects = table_dependents_may_drop()
 	};
 	strlcpy(task->copy.donor_name, receiver->donor->node_name, sizeof(task->copy.donor_name));
 	strlcpy(task->copy.conninfo, receiver->donor->conninfo, sizeof(task->copy.conninfo));

@@ -75,7 +75,7 @@ toast_check_copy(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s lacks its TOAST table or a valid index on it", strVal(linitial(names))),
 				 errdetail("This node could not store long values."),
-				 errhint("Rebuild this node from a base backup if the error persists.")));
+				 errhint("If the error persists, rebuild this node with \"quorumctl join --rebuild\".")));
 }
 
 List *

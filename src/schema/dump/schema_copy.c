@@ -171,7 +171,7 @@ schema_copy_try(const List *schemas, const CopyLocks *locks)
 
 /* Keeps the schema's tables if its definitions equal the donor's, and otherwise rebuilds it. */
 static void
-install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_objects)
+install(SchemaRecord *record, const CopyLocks *locks, LocalLoss allowed)
 {
 	const char *definitions = schema_dump_definitions(record->script);
 	SchemaScript *theirs = schema_script_parse(definitions);
@@ -179,7 +179,7 @@ install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_object
 
 	if (needs_rebuild(record, theirs))
 	{
-		schema_rebuild(record, locks, true, may_drop_local_objects);
+		schema_rebuild(record, locks, true, allowed);
 		return;
 	}
 
@@ -194,7 +194,7 @@ install(SchemaRecord *record, const CopyLocks *locks, bool may_drop_local_object
 }
 
 void
-schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects)
+schema_copy_install(List *schemas, const CopyLocks *locks, LocalLoss allowed)
 {
 	ListCell   *cell;
 
@@ -206,13 +206,13 @@ schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_o
 		SchemaRecord *record = lfirst(cell);
 
 		if (may_be_the_same(record->schema_name))
-			install(record, locks, may_drop_local_objects);
+			install(record, locks, allowed);
 		else
 		{
 			/* The schema is not replicated here yet, so its contents are local without a label. */
-			if (!may_drop_local_objects && some_contents(record->schema_name) != NULL)
+			if (allowed == LOCAL_LOSS_NONE && some_contents(record->schema_name) != NULL)
 				schema_rebuild_refuse_drop(some_contents(record->schema_name));
-			schema_rebuild(record, locks, false, may_drop_local_objects);
+			schema_rebuild(record, locks, false, allowed);
 		}
 		if (record->is_complete)
 			schema_do_own_work(local_roles_drop_obsolete,

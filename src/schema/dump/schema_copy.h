@@ -12,6 +12,7 @@
 #include "nodes/pg_list.h"
 
 #include "schema/dump/copy_locks.h"
+#include "schema/dump/schema_rebuild.h"
 #include "transaction/remote/peer_query.h"
 
 /*
@@ -28,7 +29,7 @@ extern List *schema_copy_ask(PeerConnection *peer);
  * Makes this node's schemas equal to the donor's. One that is equal already keeps its tables; the
  * others are rebuilt.
  */
-extern void schema_copy_install(List *schemas, const CopyLocks *locks, bool may_drop_local_objects);
+extern void schema_copy_install(List *schemas, const CopyLocks *locks, LocalLoss allowed);
 
 /*
  * Changes nothing.  Raises the error that schema_copy_install() would raise for local objects that it may not

@@ -40,8 +40,10 @@
 #include "utils/rel.h"
 
 #include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/former_member.h"
 #include "base/util/attempt.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
@@ -72,6 +74,7 @@ typedef struct LocalObject
 	ObjectAddress address;
 	char	   *description;
 	bool		is_shared;		/* a part of a marked table, which the resync restores */
+	bool		has_data;
 } LocalObject;
 
 typedef struct Rebuild
@@ -160,6 +163,26 @@ is_local(const ObjectAddress *object, const char *schema_name)
 		object_is_local(RelationRelationId, IndexGetRelation(relid, true));
 }
 
+/* Is it a part of a marked table or of another replicated schema, so that the donor has it too? */
+static bool
+is_shared(const ObjectAddress *object)
+{
+	Oid			schema = ddl_schema_of(object->classId, object->objectId);
+	Oid			relid = ddl_relation_of(object->classId, object->objectId);
+	const FormerMember *record;
+
+	if (ddl_is_shared_part(object->classId, object->objectId))
+		return true;
+	if (OidIsValid(schema) && schema_is_replicated(schema) && !is_local(object, ""))
+		return true;
+
+	/* During a rejoin, the replicated tables are ordinary ones. */
+	record = former_member_get();
+	return record != NULL && record->is_rejoining && list_member_oid(record->tables, relid) &&
+		(object->objectSubId != 0 || object->classId == AttrDefaultRelationId ||
+		 object->classId == ConstraintRelationId);
+}
+
 static List *
 list_local_objects(const char *schema_name)
 {
@@ -175,7 +198,9 @@ list_local_objects(const char *schema_name)
 		if (!is_local(&local->address, schema_name))
 			continue;
 		local->description = getObjectDescription(&local->address, true);
-		local->is_shared = local->description != NULL && ddl_is_shared_part(local->address.classId, local->address.objectId);
+		local->is_shared = local->description != NULL && is_shared(&local->address);
+		local->has_data = local->address.classId == RelationRelationId &&
+			get_rel_relkind(local->address.objectId) == RELKIND_RELATION;
 		if (local->description != NULL)
 			locals = lappend(locals, local);
 	}
@@ -195,6 +220,7 @@ list_local_rows(void)
 
 		ObjectAddressSet(local->address, RelationRelationId, lfirst_oid(cell));
 		local->description = psprintf("rows of %s", getObjectDescription(&local->address, false));
+		local->has_data = true;
 		locals = lappend(locals, local);
 	}
 	return locals;
@@ -219,7 +245,7 @@ schema_rebuild_refuse_drop(const char *objects)
 }
 
 static void
-report_dropped(const List *locals, bool is_allowed)
+report_dropped(const List *locals, LocalLoss allowed)
 {
 	StringInfoData refused;
 	ListCell   *cell;
@@ -231,7 +257,7 @@ report_dropped(const List *locals, bool is_allowed)
 
 		if (local->is_shared || still_exists(&local->address))
 			continue;
-		if (!is_allowed)
+		if (allowed == LOCAL_LOSS_NONE || (allowed == LOCAL_LOSS_DEFINITIONS && local->has_data))
 			appendStringInfo(&refused, "%s%s", refused.len > 0 ? ", " : "", local->description);
 		else
 			ereport(WARNING,
@@ -758,7 +784,7 @@ schema_rebuild_end_attempt(bool has_failed)
 }
 
 static void
-rebuild_schema(Rebuild rebuild, const CopyLocks *locks, bool is_copy, bool may_drop_local_objects)
+rebuild_schema(Rebuild rebuild, const CopyLocks *locks, bool is_copy, LocalLoss allowed)
 {
 	const SchemaRecord *record = rebuild.record;
 
@@ -779,20 +805,19 @@ rebuild_schema(Rebuild rebuild, const CopyLocks *locks, bool is_copy, bool may_d
 		rebuild.kept_count = 0;
 		replace_definitions(&rebuild);
 	}
-	report_dropped(rebuild.locals, may_drop_local_objects);
+	report_dropped(rebuild.locals, allowed);
 }
 
 void
-schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
-			   bool may_drop_local_objects)
+schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy, LocalLoss allowed)
 {
-	rebuild_schema((Rebuild) {.record = record}, locks, is_copy, may_drop_local_objects);
+	rebuild_schema((Rebuild) {.record = record}, locks, is_copy, allowed);
 }
 
 void
 schema_rebuild_try(const SchemaRecord *record, const CopyLocks *locks)
 {
-	rebuild_schema((Rebuild) {.record = record, .is_trial = true}, locks, true, false);
+	rebuild_schema((Rebuild) {.record = record, .is_trial = true}, locks, true, LOCAL_LOSS_NONE);
 }
 
 bool

@@ -13,13 +13,20 @@
 #include "schema/common/ddl_record.h"
 #include "schema/dump/copy_locks.h"
 
+/* What a copy may drop of the things that only this node has (P23). */
+typedef enum LocalLoss
+{
+	LOCAL_LOSS_NONE,
+	LOCAL_LOSS_DEFINITIONS,		/* views, indexes and the like, but no table, column or rows */
+	LOCAL_LOSS_ANY
+} LocalLoss;
+
 /*
  * Local objects survive unless a definition that they depend on has changed; each one that is dropped
- * is logged, or is an error unless may_drop_local_objects.  If the schema is not a copy of the donor's,
+ * is logged, or is an error unless that loss is allowed.  If the schema is not a copy of the donor's,
  * nothing in it is kept for their sake.
  */
-extern void schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy,
-						   bool may_drop_local_objects);
+extern void schema_rebuild(const SchemaRecord *record, const CopyLocks *locks, bool is_copy, LocalLoss allowed);
 
 /* For a copy of the donor's that may lose no local object: does only the dropping.  The caller rolls back. */
 extern void schema_rebuild_try(const SchemaRecord *record, const CopyLocks *locks);

@@ -189,8 +189,18 @@ sub fallbacks
 	locally('DROP TABLE mine');
 
 	Healing::configure($n3, 'quorum.clone_timeout' => '1s');
-	outlast_retention();
+	$n1->sql(q{CREATE TYPE mood AS ENUM ('glad')}, 'shop');
+	QuorumCluster::wait_until('the type', sub { Healing::answer($n3, q{SELECT mood 'glad'}, 'shop') });
+	locally(q{CREATE TABLE diary AS SELECT mood 'glad'}, 'shop');
+	Lifecycle::stop($n3);
+	$n1->sql(q{ALTER TYPE mood ADD VALUE 'sad'}, 'shop');
+	Healing::outlast_retention($n3, $n1, $n2);
 	QuorumCluster::wait_until('the timeout', sub { slurp_file($n3->{log}) =~ /no clone: "quorumctl heal" has not run/ });
+	QuorumCluster::wait_until('the local column to stop the copy', sub {
+		Healing::answer($n3, q{SELECT detail FROM quorum.problems WHERE problem = 'local_object_blocks'}) =~ /diary/ }, 120);
+	is(locally('TABLE diary', 'shop'), 'glad', 'the logical copy drops no local column unasked');
+	$n3->sql('SELECT quorum.resync(drop_local_objects => true)');
+	locally('DROP TABLE diary', 'shop');
 	is_back('although nobody has run heal');
 	is(identifier(), $identifier, 'the node still has its files');
 	return Healing::configure($n3, 'quorum.clone_timeout' => undef);

@@ -42,7 +42,7 @@ $_->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; CRE
 # Keeps the node down until it needs a resync, and runs the statements.  Returns what it then logs.
 sub resync_after
 {
-	my ($statements) = @_;
+	my ($statements, $unblock) = @_;
 	$cluster->wait_applied;
 	my $applied = $away->status('applied_index');
 	$away->stop;
@@ -60,6 +60,7 @@ sub resync_after
 	$cluster->wait_applied($leader, $other);
 	my $offset = -s $away->logfile;
 	$away->start;
+	$unblock->() if $unblock;
 	QuorumCluster::wait_until('the resync', sub { slurp_file($away->logfile, $offset) =~ /copied \d+ replicated tables/ },
 		60, sub { $away->status('last_error') });
 	$cluster->wait_applied;
@@ -95,6 +96,15 @@ is(join(', ', $log =~ /resync dropped local (.*)/g), 'view reports.doomed', 'the
 my $indexes = q{SELECT count(*) FROM pg_indexes WHERE schemaname = 'quorum'};
 is($away->sql($indexes), $leader->sql($indexes), 'the tables of an extension keep their indexes');
 is($away->sql('TABLE child'), '1|late|own', 'the columns are in their new order');
+
+resync_after(q{ALTER TYPE state ADD VALUE 'void'}, sub {
+	my $blocker = q{SELECT detail FROM quorum.problems WHERE problem = 'local_object_blocks'};
+	QuorumCluster::wait_until('the problem', sub { $away->sql($blocker) });
+	like($away->sql($blocker), qr/objects: column state of table (public\.)?audit\z/, 'the node waits if local data would be lost');
+	is($away->sql(q{SET quorum.read_consistency = 'local'; SELECT state FROM audit}), 'paid', 'and keeps it');
+	$away->sql('SELECT quorum.resync(drop_local_objects => true)', timeout => 120);
+});
+is($away->sql('TABLE audit'), 1, 'until the loss is asked for');
 
 $away->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; DROP SCHEMA IF EXISTS reports CASCADE; DROP VIEW IF EXISTS all_events;
 	DROP INDEX IF EXISTS own_index; DROP TABLE IF EXISTS audit});
