@@ -93,6 +93,7 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
 
     def _handle_failure(self, failure: Failure, found: Data) -> None:
         server = self.server
+        self._judged.check_place()  # nothing may be undone on another disk
 
         # Until the final data is in place, an identity and a mark are those of the old data.
         if self._has_final_data and server.node_name is not None:
@@ -112,6 +113,7 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
         server, report = self.server, self.report
         members = self.cluster.current_members()
         found = self._classify(members)
+        self._judged.check()
         self._check_options(found, members)
         if found in (Data.NOTHING, Data.OTHER) and not self.arguments.logical:
             self._wait_for_donor()  # before the checks read its catalogs, and before anything is deleted

@@ -12,6 +12,9 @@
 
 Only one node can get that answer from all others, because a node does not give it while it acts on it.
 
+A disk may be mounted on the data directory at any time.  So each step begins with an observation of the
+directory, which is checked before each answer and each deletion.  If it no longer holds, run starts over.
+
 During the set-up, pg_ctl runs the server, and the setting UNFINISHED records how far it has come.
 Clients get their login rules only afterwards, so that no commit depends on a single volume.
 """
@@ -80,6 +83,7 @@ class Run:
         self.settings = self._given_settings()
         self.password = access.read_password_file(arguments.password_file)
         self.server: Server = servers.find(arguments, may_be_new=True)
+        self._judged = staging.Observation(self.server.data)
         self._said = ""
 
     def _given_settings(self) -> dict[str, str]:
@@ -115,6 +119,11 @@ class Run:
     def _is_member(self) -> bool:
         return not self._is_empty() and not self._is_new_backup() and self.server.node_name is not None
 
+    def _is_own_clone(self) -> bool:
+        """The data of an unfinished join.  The stage alone may have come with a copy of another node's files."""
+        mark = staging.read_mark(self.server.data) or {}
+        return self._stage() == CLONING and mark.get("identifier", 0) == self.server.system_identifier()
+
     def _stage(self) -> str:
         if self._is_empty():
             return ""
@@ -131,6 +140,7 @@ class Run:
         return JOINING if mark and stage != CLONING else stage
 
     def _set_stage(self, stage: Optional[str]) -> None:
+        self._judged.check_place()
         files.change_settings(self.server.auto_conf, {UNFINISHED: stage})
         if self.server.is_running():
             with self.server.connect("postgres") as local:
@@ -144,6 +154,7 @@ class Run:
             self.report.say(f"waiting for {reason}")
             self._said = reason
         time.sleep(POLL_SECONDS)
+        self._judged.check()
 
     # ---- the steps ----
 
@@ -155,6 +166,7 @@ class Run:
             f"--host={self.node}", *options])
         for name in ("bindir", "log", "username"):
             setattr(arguments, name, getattr(self.arguments, name))
+        arguments.judged = self._judged
         (function or arguments.function)(arguments, self.report)
 
     def _store_password(self, role: str) -> None:
@@ -180,7 +192,7 @@ class Run:
         server, arguments = self.server, self.arguments
         wal = new_data.wal_directory(server, None)
         self.report.step("create a data directory")
-        copy = staging.begin(server.data, [wal] if wal else [], keeps_old=False)
+        copy = staging.begin(server.data, self._judged, [wal] if wal else [], keeps_old=False)
         environment = {**server.environment, "PGDATA": str(copy)}
         command = [arguments.initdb] if arguments.initdb else [
             server.program("initdb"), f"--username={server.superuser}", "--auth-local=peer",
@@ -191,6 +203,7 @@ class Run:
             if process.wait() != 0 or not (copy / "PG_VERSION").exists():
                 raise Refused(f"{command[0]} did not create a data directory",
                               "Correct the cause. The next run starts again from nothing.")
+        staging.check_is_vacant(server.data)
         (copy / "postmaster.opts").unlink(missing_ok=True)  # with the options of the scripts' server
         if wal:
             new_data.move_wal(copy, wal)
@@ -277,8 +290,10 @@ class Run:
             function = _join_logically
         elif may_delete and not self._is_empty() and (plan := heal.Plan.read(self.server)):
             function = functools.partial(_join_for_heal, plan)
-        self._call("join", f"--via={db.format_conninfo(donor.via)}",
-                   *(["--rebuild"] if may_delete else []), *([old_data.OPTION] if may_delete and stage else []),
+
+        # --rebuild replaces the old member.  join examines any data but that of its own earlier attempt.
+        self._call("join", f"--via={db.format_conninfo(donor.via)}", *(["--rebuild"] if may_delete else []),
+                   *([old_data.OPTION] if may_delete and self._is_own_clone() else []),
                    *(["--logical"] if is_logical else []),
                    *(f"--set={name}={value}" for name, value in given.items()), function=function)
 
@@ -342,10 +357,11 @@ class Run:
         is_empty, has_backup = self._is_empty(), stage == RESTORING or self._is_new_backup()
         with contextlib.ExitStack() as stack:
             if (is_empty or has_backup and not self.server.is_running()) and not self.report.dry_run:
-                stack.enter_context(discovery.answering(self.node, self.peers, has_backup))
+                stack.enter_context(discovery.answering(self.node, self.peers, has_backup, self._judged.holds))
                 while not discovery.leads_here(self.node, self.peers, has_backup):
                     self._wait(f"the address {self.node} to lead to this node")
             donors = self._wait_for_peers(stage, has_backup)
+        self._judged.check()
         if not donors and has_backup:
             if self.report.step("make the backup a new cluster, since no peer has data"):
                 self._restore()
@@ -367,6 +383,7 @@ class Run:
             if not self.report.step("move the new data into place"):
                 return True
             staging.install(server.data)
+            return False
         if not self._is_empty():
             major_upgrade.check_data(server)
         stage = self._stage()
@@ -395,11 +412,28 @@ class Run:
         self._enter_cluster(stage)
         return self.report.dry_run
 
+    def _observe(self) -> None:
+        try:
+            self._judged.check_place()
+        except staging.DirectoryChanged:
+            self.server = servers.find(self.arguments, may_be_new=True)  # that disk has its own configuration
+        server = self.server
+        self._judged = staging.Observation(server.data)
+        if server.data.exists():
+            server.lock()
+        if self._has_foreign_server():
+            raise Refused(f'the server in "{server.data}" is already running', "Stop it first.")
+        os.environ[SET_UP_VARIABLE] = server.environment[SET_UP_VARIABLE] = "yes"
+
+    def _has_foreign_server(self) -> bool:
+        return self.server.is_running() and SET_UP_VARIABLE not in self.server.environment
+
     def _set_up(self) -> None:
         """Peers restart and names change meanwhile, so a failed step is repeated."""
         pause = POLL_SECONDS
         while True:
             try:
+                self._observe()
                 if self._advance():
                     return
                 continue
@@ -414,16 +448,13 @@ class Run:
             pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
 
     def run(self) -> Exit:
-        server, report = self.server, self.report
-        if server.data.exists():
-            server.lock()
-        if server.is_running() and SET_UP_VARIABLE not in server.environment:
-            raise Refused(f'the server in "{server.data}" is already running', "Stop it first.")
-        os.environ[SET_UP_VARIABLE] = server.environment[SET_UP_VARIABLE] = "yes"
+        report = self.report
+        self._observe()  # if another command has the lock, its server must not be stopped below
         try:
             self._set_up()
         finally:
-            if not report.dry_run and server.is_running():
+            server = self.server
+            if not report.dry_run and server.is_running() and not self._has_foreign_server():
                 server.stop()
         if self._is_member():
             self._store_password(access.PEER_ROLE)

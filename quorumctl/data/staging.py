@@ -27,9 +27,11 @@ from pathlib import Path
 from typing import Any, Iterable, Optional
 
 from ..base import files
+from ..base.errors import Failure
 
 NEW, READY, MARK = "quorumctl.new", "quorumctl.ready", "quorumctl.joining"
 KEEP, OLD = "quorumctl.keep", "quorumctl.old"
+CONTROL_FILE = "global/pg_control"
 
 # The text of KEEP, and later a file in OLD, if only the operator may delete the old data.
 FOR_GOOD = "quorumctl.keep_for_good"
@@ -81,8 +83,48 @@ def is_empty(data: Path) -> bool:
 
 
 def control_file(data: Path) -> bytes:
-    path = data / "global" / "pg_control"
+    path = data / CONTROL_FILE
     return path.read_bytes() if path.exists() else b""
+
+
+class DirectoryChanged(Failure):
+    """What was decided about the data directory no longer holds."""
+
+
+class Observation:
+    """The data directory at the moment of a decision.  Later, a disk may be mounted on it, or files copied in."""
+
+    def __init__(self, data: Path) -> None:
+        self._data = data
+        self._place, self._contents = self._find_place(), self._find_contents()
+
+    def _find_place(self) -> Optional[tuple[int, int]]:
+        try:
+            status = self._data.stat()
+        except FileNotFoundError:
+            return None
+        return status.st_dev, status.st_ino
+
+    def _find_contents(self) -> tuple[bool, bool, bytes]:
+        """The control file begins with the system identifier."""
+        data = self._data
+        return bool(old_entries(data)), bool(wal_entries(data)), control_file(data)[:8]
+
+    def holds(self) -> bool:
+        return (self._find_place(), self._find_contents()) == (self._place, self._contents)
+
+    def _fail(self) -> None:
+        raise DirectoryChanged(f'"{self._data}" has changed since it was examined',
+                               "Mount all of the server's disks before this command starts.")
+
+    def check(self) -> None:
+        if not self.holds():
+            self._fail()
+
+    def check_place(self) -> None:
+        """For the time after the command has changed the contents itself."""
+        if self._find_place() != self._place:
+            self._fail()
 
 
 def tablespace_directories(data: Path) -> list[Path]:
@@ -112,8 +154,11 @@ def _delete(path: Path) -> None:
 
 
 def is_begun(data: Path) -> bool:
-    """Whether the deletion of the old data has begun."""
-    return (data / NEW).exists() and not (data / KEEP).exists()
+    """Whether the deletion of the old data has begun.  That takes the control file first.
+
+    NEW alone proves nothing: a server's files may have been copied in beside it.
+    """
+    return (data / NEW).exists() and not (data / KEEP).exists() and not (data / CONTROL_FILE).exists()
 
 
 def is_ready(data: Path) -> bool:
@@ -133,21 +178,28 @@ def unfinished_tablespaces(data: Path) -> list[Path]:
     return _tablespaces(data / NEW)
 
 
-def begin(data: Path, tablespaces: Iterable[Path], keeps_old: bool) -> Path:
+def begin(data: Path, judged: Observation, tablespaces: Iterable[Path], keeps_old: bool) -> Path:
     """Returns the place for the new data.  Deletes the old data first, unless that is kept.
 
     The tablespaces are the directories that the new data will create elsewhere, also for its WAL.
     """
+    # The list comes before the check, so that nothing is deleted from a directory that was empty.
+    old = [] if keeps_old else [*tablespace_directories(data), *old_entries(data), *wal_entries(data)]
+    judged.check()
     if keeps_old:
         files.write(data / KEEP, "")
     else:
         (data / KEEP).unlink(missing_ok=True)
 
-    # Without KEEP, what is left of the old data is from here on never mistaken for a server.
     (data / NEW).mkdir(mode=0o700, exist_ok=True)
     files.sync_directory(data)
-    old = [] if keeps_old else [*tablespace_directories(data), *old_entries(data), *wal_entries(data)]
+
+    # What is left of the old data is from here on never mistaken for a server.
+    if old and (data / CONTROL_FILE).exists():
+        (data / CONTROL_FILE).unlink()
+        files.sync_directory((data / CONTROL_FILE).parent)
     for path in [*unfinished_tablespaces(data), data / NEW / "data", *old]:
+        judged.check_place()
         _delete(path)
     files.write(data / NEW / "tablespaces", json.dumps([str(path) for path in tablespaces]))
     return data / NEW / "data"
@@ -160,7 +212,15 @@ def abandon(data: Path) -> None:
         files.sync_directory(data)
 
 
+def check_is_vacant(data: Path) -> None:
+    """New data must not be installed among files that have appeared since begin()."""
+    if not (data / KEEP).exists() and (old_entries(data) or wal_entries(data)):
+        abandon(data)
+        raise DirectoryChanged(f'other data has appeared in "{data}" while the new data was created')
+
+
 def complete(data: Path) -> None:
+    check_is_vacant(data)
     copy = data / NEW / "data"
     for name in (NEW, READY, KEEP, OLD):  # a base backup brings those of the donor
         _delete(copy / name)
@@ -226,7 +286,7 @@ def install(data: Path) -> None:
 
 def move_old_back(data: Path) -> None:
     """Undoes an install() that has kept the old data, and deletes the new data."""
-    begin(data, [], keeps_old=False)
+    begin(data, Observation(data), [], keeps_old=False)
 
     # While NEW exists, the next run would delete whatever is in the directory.
     _delete(data / NEW)

@@ -120,6 +120,7 @@ class DataSteps(Checks):
 
     def _delete_set_aside(self) -> None:
         data = self.server.data
+        self._judged.check_place()
         if staging.is_kept_for_good(data):
             if self.report.step(f'move the old data out of "{data / staging.OLD}"'):
                 places = ", ".join(f'"{path}"' for path in staging.retire_set_aside(data))
@@ -161,6 +162,7 @@ class DataSteps(Checks):
             is_for_good = self._check_own_data(members, keeps_present)
             self._report_losses(members)
 
+        self._judged.check()
         self._undo.begin()
         slot = self._retire_standby(members)
         if (any(member["node_name"] == self.name for member in members)
@@ -170,6 +172,7 @@ class DataSteps(Checks):
         if not is_logical:
             access.store_password(server, self.login, map(clusters.address_of, members), report)
             self._prepare_donor()
+        self._judged.check()
         if server.is_running() and report.step("stop the server"):
             if not (server.data / "standby.signal").exists():  # clients may have written during the waits above
                 is_for_good = self._check_own_data(members, keeps_present)
@@ -187,7 +190,7 @@ class DataSteps(Checks):
         stopped_at = staging.control_file(server.data)
         elsewhere = [*tablespaces.values(), *([wal] if wal else [])]
         try:
-            self._fill(staging.begin(server.data, elsewhere, keeps_present), tablespaces, wal)
+            self._fill(staging.begin(server.data, self._judged, elsewhere, keeps_present), tablespaces, wal)
 
             # A service manager may have started the old server again, which changes its control file.
             if keeps_present and staging.control_file(server.data) != stopped_at:

@@ -66,6 +66,9 @@ class JoinState:
         self.server = servers.find(arguments, may_be_new=True)
         if self.server.data.exists():
             self.server.lock()
+
+        # "run" has decided on what it saw earlier.
+        self._judged: staging.Observation = getattr(arguments, "judged", None) or staging.Observation(self.server.data)
         self._held_at: Optional[float] = None
         self._has_final_data = False
         self._is_independent = False
@@ -126,6 +129,7 @@ class JoinState:
         return mark if mark.get("identifier") in (None, self.server.system_identifier()) else {}
 
     def _change_mark(self, **changes: object) -> None:
+        self._judged.check_place()
         staging.write_mark(self.server.data, {**self._mark(), **changes})
 
     def _invalidate_data(self) -> None:

@@ -13,7 +13,7 @@ import struct
 import threading
 import time
 from dataclasses import dataclass, field
-from typing import Iterator
+from typing import Callable, Iterator
 
 from ..auth import access
 from ..base.address import Address
@@ -75,6 +75,8 @@ class _Refusal(socketserver.StreamRequestHandler):
 
             # With unread input, closing would reset the connection before the error arrives.
             self.rfile.read(min(max(length - 8, 0), MAX_PACKET_BYTES))
+            if not self.server.is_true():
+                return
             fields = f"SFATAL\0VFATAL\0C57P03\0M{self.server.notice}\0\0".encode()
             self.wfile.write(b"E" + struct.pack("!I", len(fields) + 4) + fields)
 
@@ -82,8 +84,8 @@ class _Refusal(socketserver.StreamRequestHandler):
 class _Listener(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
 
-    def __init__(self, port: int, notice: str) -> None:
-        self.notice = notice
+    def __init__(self, port: int, notice: str, is_true: Callable[[], bool]) -> None:
+        self.notice, self.is_true = notice, is_true
         if socket.has_dualstack_ipv6():
             self.address_family = socket.AF_INET6
         super().__init__(("", port), _Refusal)
@@ -95,10 +97,14 @@ class _Listener(socketserver.ThreadingTCPServer):
 
 
 @contextlib.contextmanager
-def answering(node: Address, peers: list[Address], has_backup: bool = False) -> Iterator[None]:
-    """That this node has no data, or else only a backup, which no peer takes for the former."""
+def answering(node: Address, peers: list[Address], has_backup: bool = False,
+              is_true: Callable[[], bool] = lambda: True) -> Iterator[None]:
+    """That this node has no data, or else only a backup, which no peer takes for the former.
+
+    Before each answer, is_true() looks at the data directory again.
+    """
     try:
-        listener = _Listener(node.port or 0, _notice(node, peers, has_backup))
+        listener = _Listener(node.port or 0, _notice(node, peers, has_backup), is_true)
     except OSError as error:
         raise Failure(f"could not listen on port {node.port}: {error.strerror}",
                       "Stop the server that uses it, or name another port in --host.") from None

@@ -189,7 +189,8 @@ class Server:
 
     def lock(self) -> None:
         """Keeps out a second quorumctl, and waits for the children of one that was killed."""
-        if self.data not in _lock_descriptors:
+        known = _lock_descriptors.get(self.data)
+        if known is None or not os.path.samestat(os.fstat(known), self.data.stat()):  # a disk has been mounted
             _lock_descriptors[self.data] = os.open(self.data, os.O_RDONLY)
         self.lock_descriptor = _lock_descriptors[self.data]
         deadline = time.monotonic() + LOCK_TIMEOUT_SECONDS
