@@ -32,14 +32,18 @@ def is_set_on(server: Server) -> bool:
         return False
 
 
+def is_set_in(node: Connection) -> bool:
+    return node.setting(SETTING) == "on"
+
+
 def is_independent(node: Connection) -> bool:
     """For a member.  A witness replicates no database, but is not meant to have data either."""
-    return node.setting(SETTING) == "on" or clusters.capture_state(node) == "off" and not clusters.is_witness(node)
+    return is_set_in(node) or clusters.capture_state(node) == "off" and not clusters.is_witness(node)
 
 
 def has_own_clients(node: Connection) -> bool:
     """And so its own settings and login rules.  In single-primary mode, the clients follow the leader."""
-    return node.setting(SETTING) == "on" or bool(
+    return is_set_in(node) or bool(
         node.value("SELECT to_regclass('quorum.capture_status')")  # since extension 1.2
         and can_join(node) and not clusters.is_witness(node))
 
