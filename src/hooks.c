@@ -68,6 +68,7 @@
 #include "schema/roles/other_databases.h"
 #include "schema/roles/peer_role_guard.h"
 #include "schema/single_tables/cascade.h"
+#include "schema/single_tables/former_names.h"
 #include "schema/single_tables/local_keys.h"
 #include "schema/single_tables/restore_guard.h"
 #include "schema/types/type_oids.h"
@@ -344,7 +345,8 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	{
 		catalog_writes_note_access(access, class_id, object_id, argument);
 		local_indexes_note_access(access, class_id, object_id, sub_id, argument);
-		local_keys_note_access(access, class_id, object_id, argument);
+		if (local_keys_note_access(access, class_id, object_id, argument))
+			maintenance_scope_note_key();
 		composite_note_access(access, class_id, object_id, sub_id);
 		ddl_effects_note_access(access, class_id, object_id, sub_id);
 		large_objects_note_access(access, class_id, object_id);
@@ -489,6 +491,7 @@ static void (*const xact_steps[]) (XactEvent event) = {
 	concurrent_replay_xact,
 	analyzed_tables_xact,
 	table_check_xact,
+	former_names_xact,
 	definition_check_xact,		/* describes the result, so it follows all that change catalogs */
 
 	large_objects_xact,			/* only forgets its state */

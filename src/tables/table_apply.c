@@ -506,6 +506,18 @@ are_small(List *relations)
 	return blocks <= SMALL_TABLE_BLOCKS;
 }
 
+/* Waiting for the lock of a marked table would abort its readers, such as this server's backup. */
+static bool
+try_to_lock_marked(const List *relids)
+{
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		if (relation_is_single_table(lfirst_oid(cell)) && !ConditionalLockRelationOid(lfirst_oid(cell), AccessExclusiveLock))
+			return false;
+	return true;
+}
+
 static void
 delete_from_tables(List *relations, bool restarts_identity)
 {
@@ -561,7 +573,8 @@ empty_tables(List *relids, bool restarts_identity)
 					 errmsg("replicated table with OID %u was dropped on this node", lfirst_oid(cell))));
 		relations = lappend(relations, relation);
 	}
-	if (are_small(relations) || list_difference_oid(heap_truncate_find_FKs(relids), relids) != NIL)
+	if (are_small(relations) || list_difference_oid(heap_truncate_find_FKs(relids), relids) != NIL ||
+		!try_to_lock_marked(relids))
 		delete_from_tables(relations, restarts_identity);
 	else
 		truncate_files(relations, relids, restarts_identity);

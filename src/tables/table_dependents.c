@@ -101,6 +101,17 @@ list_dependents(Oid relid)
 	return dependents;
 }
 
+List *
+table_dependents_list(Oid relid)
+{
+	List	   *addresses = NIL;
+	ListCell   *cell;
+
+	foreach(cell, list_dependents(relid))
+		addresses = lappend(addresses, &((Dependent *) lfirst(cell))->address);
+	return addresses;
+}
+
 static char *
 describe(const List *dependents)
 {

@@ -22,6 +22,9 @@ typedef enum DependentLoss
 /* Names the local objects of the relation; NULL if it has none. */
 extern char *table_dependents_describe(Oid relid);
 
+/* The same objects, as ObjectAddress *.  Locks none of them, and works in any process. */
+extern List *table_dependents_list(Oid relid);
+
 /*
  * Runs an action that changes the table.  If local objects are in the way, it raises the error of
  * table_dependents_refuse(), or drops as few of them as possible if that is allowed.  In that case the action

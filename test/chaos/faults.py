@@ -313,6 +313,13 @@ def block_migration(nemesis, node):
         nemesis.start_job(lambda: nemesis.insist(resync_past_it))
 
 
+@fault(fits=lambda layout: layout.setup == 'marked')
+def long_report(nemesis, node):
+    """Keeps two tables beyond the grace period, and then needs a third.  Migrations wait, and must not hang."""
+    first, last = nemesis.rng.choices(nemesis.episode.plan.tables, k=2)
+    node.attempt(f'LOCK {first}, site.orders IN ACCESS SHARE MODE; SELECT pg_sleep(3); SELECT count(*) FROM {last}')
+
+
 @fault(changes_members=True, fits=lambda layout: layout.power_cuts)
 def power_cut(nemesis, node):
     nodes = nemesis.rng.choice([[node], nemesis.cluster.nodes])

@@ -392,6 +392,16 @@ DDL = {
         "ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg ; SELECT quorum.replicate_tables('{{hen,egg}}')",
         'ALTER TABLE egg ADD x{new} int DEFAULT {a}',
         'DROP TABLE IF EXISTS hen, egg CASCADE'], setups='marked'),
+    # The first is refused at COMMIT, because the new table is local.
+    'marked-swap': Kind('scratch', [
+        'DO $$BEGIN CREATE TABLE loaded (id int PRIMARY KEY, n int, v text); ' + marking +
+        'ALTER TABLE {s} RENAME TO former; ALTER TABLE loaded RENAME TO {s}; DROP TABLE former CASCADE; END$$'
+        for marking in ('', "PERFORM quorum.replicate('loaded'); ")], setups='marked'),
+    'site-key': Kind('', [
+        'ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS local_{node}_k, '
+        'ADD CONSTRAINT local_{node}_k FOREIGN KEY (account) REFERENCES acct' + check
+        for check in ('', ', DROP CONSTRAINT IF EXISTS slow, ADD CONSTRAINT slow CHECK (pg_sleep(0.0{x}) IS NOT NULL)')],
+        setups='marked'),
     # These stay on their node, also in a transaction with the others.
     'site-objects': Kind('', [
         'CREATE INDEX IF NOT EXISTS local_{node}_{t}_i{new} ON {t} (n)',

@@ -133,7 +133,7 @@ concurrently_exclude_writers(const List *relids)
 	ListCell   *cell;
 
 	/* New writers queue for the locks.  So first let the old ones finish, however long they take. */
-	cluster_locks_await_holders(locks);
+	cluster_locks_await_holders(locks, false);
 	cluster_locks_take(locks);
 	foreach(cell, locks)
 	{
@@ -172,7 +172,7 @@ begin_detach(Oid parent, const PartitionCmd *command)
 	 * PostgreSQL waits for this node's users of the parent, but apply would abort those on other nodes.  We
 	 * have no control between the steps, and in the last one a wait would hold strong locks.  So wait now.
 	 */
-	cluster_locks_await_holders(add_locks(NIL, list_make1_oid(parent), AccessExclusiveLock));
+	cluster_locks_await_holders(add_locks(NIL, list_make1_oid(parent), AccessExclusiveLock), false);
 
 	/* Later the statement holds locks that apply may need, and cannot wait for it any more. */
 	concurrently_exclude_writers(tables_concerned_by_detach(parent, partition));

@@ -10,12 +10,15 @@
  *	 2. In a transaction block, a function or a list of statements it ends with the statement: what follows could take as long as it likes.
  *		A pipeline shows only later whether a commit or another statement follows, so the mark also expires.
  *	 3. VACUUM FULL, and what is done CONCURRENTLY, commit within the statement and stay marked, until they have something for the log.
+ *	 4. ALTER TABLE is marked from when its transaction has created a local key to a marked table.  Migration tools do that in a
+ *		transaction block, so there too the mark expires, which leaves time for the next statement or the commit.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "nodes/parsenodes.h"
+#include "storage/proc.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
 
@@ -24,6 +27,7 @@
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
 #include "base/util/hook_call.h"
+#include "schema/common/ddl_effects.h"
 #include "schema/indexes/maintenance_scope.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/effects/analyzed_tables.h"
@@ -33,6 +37,7 @@
 
 static int	statement_depth = 0;
 static bool is_marked = false;
+static LocalTransactionId has_key_in = InvalidLocalTransactionId;
 
 bool
 is_vacuum_full(const VacuumStmt *statement)
@@ -93,16 +98,26 @@ maintenance_scope_end(void)
 }
 
 void
+maintenance_scope_note_key(void)
+{
+	if (statement_depth == 0 || ddl_effects_of_single_table())
+		return;
+	has_key_in = LOCAL_XID(MyProc);
+	mark(true);
+}
+
+void
 maintenance_utility(UtilityCall *call)
 {
-	if (!is_maintenance(call->statement->utilityStmt))
+	if (!is_maintenance(call->statement->utilityStmt) && !IsA(call->statement->utilityStmt, AlterTableStmt))
 	{
 		utility_goes_on(call);
 		return;
 	}
 	if (IsA(call->statement->utilityStmt, RepackStmt))
 		check_repack((RepackStmt *) call->statement->utilityStmt);
-	mark(true);
+	if (is_maintenance(call->statement->utilityStmt) || has_key_in == LOCAL_XID(MyProc))
+		mark(true);
 	statement_depth++;
 	PG_TRY();
 	{
@@ -111,7 +126,8 @@ maintenance_utility(UtilityCall *call)
 	PG_FINALLY();
 	{
 		/* Also after an error, which a savepoint may survive. */
-		if (--statement_depth == 0 && (call->context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()))
+		if (--statement_depth == 0 && has_key_in != LOCAL_XID(MyProc) &&
+			(call->context != PROCESS_UTILITY_TOPLEVEL || IsTransactionBlock()))
 			mark(false);
 		else if (statement_depth == 0 && is_marked)
 			maintenance_expire_in(COMMIT_MS);

@@ -12,6 +12,9 @@
 
 extern bool is_vacuum_full(const VacuumStmt *statement);
 
+/* The statement has created a key from a local table to a marked one, and may go on to validate it. */
+extern void maintenance_scope_note_key(void);
+
 /* The rest of the current statement can be aborted like any other. */
 extern void maintenance_scope_end(void);
 

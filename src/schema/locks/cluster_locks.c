@@ -34,6 +34,7 @@
 #include "ipc/status/known_nodes.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
+#include "schema/locks/held_tables.h"
 #include "schema/locks/remote_waits.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/held_peers.h"
@@ -57,7 +58,7 @@ cluster_locks_are_held(void)
  * only to wait for the holders of conflicting locks.
  */
 static char *
-describe_tables(const List *tables, bool only_waits)
+describe_tables(const List *tables, bool only_waits, bool with_dependents)
 {
 	Datum	   *texts = palloc((Size) list_length(tables) * 3 * sizeof(Datum) + 1);
 	int			count = 0;
@@ -76,7 +77,8 @@ describe_tables(const List *tables, bool only_waits)
 			continue;
 		texts[count++] = CStringGetTextDatum(schema);
 		texts[count++] = CStringGetTextDatum(name);
-		texts[count++] = CStringGetTextDatum(psprintf("%d", only_waits ? -table->mode : table->mode));
+		texts[count++] = CStringGetTextDatum(psprintf("%d%s", only_waits ? -table->mode : table->mode,
+													  with_dependents ? HOLD_WITH_DEPENDENTS : ""));
 	}
 	return OidOutputFunctionCall(F_ARRAY_OUT,
 								 PointerGetDatum(construct_array(texts, count, TEXTOID, -1, false,
@@ -267,13 +269,13 @@ cluster_locks_take(const List *tables)
 
 	/* A later statement of the transaction contacts the other nodes only if it has tables to lock. */
 	if (!cluster_locks_are_held() || tables != NIL)
-		lock_everywhere(describe_tables(tables, false));
+		lock_everywhere(describe_tables(tables, false, false));
 	capture_note_schema_change();
 	held_in = LOCAL_XID(MyProc);
 }
 
 void
-cluster_locks_await_holders(const List *tables)
+cluster_locks_await_holders(const List *tables, bool with_dependents)
 {
 	NodeStatus *status;
 
@@ -289,7 +291,7 @@ cluster_locks_await_holders(const List *tables)
 		/* On a node that does not answer, apply aborts them after the grace period. */
 		if (member->node_id != QuorumShmem->identity.node_id && !member->is_witness &&
 			!known_node_is_lost(member->node_id))
-			(void) call_hold_tables(member, describe_tables(tables, true), LockTimeout, &why_not);
+			(void) call_hold_tables(member, describe_tables(tables, true, with_dependents), LockTimeout, &why_not);
 	}
 	pfree(status);
 }

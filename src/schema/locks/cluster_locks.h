@@ -29,9 +29,10 @@ extern void cluster_locks_take(const List *tables);
 /*
  * Takes no lock, but waits for the transactions on other nodes that hold conflicting locks. Works
  * in both write modes, and does nothing before log format 4. Interruptible, and bounded by
- * lock_timeout. remote_waits.h explains the exceptions.
+ * lock_timeout. remote_waits.h explains the exceptions. with_dependents includes the local relations
+ * that depend on a marked table.
  */
-extern void cluster_locks_await_holders(const List *tables);
+extern void cluster_locks_await_holders(const List *tables, bool with_dependents);
 
 /* Has this transaction already taken cluster locks in multi-primary mode? */
 extern bool cluster_locks_are_held(void);

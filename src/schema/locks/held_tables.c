@@ -8,6 +8,8 @@
  * that the lock watcher aborts them, as it would if they blocked apply. Later ones queue behind
  * this session. The apply worker is not blocked, because this session joins its lock group.
  *
+ * For marked tables and their copies, users' transactions get as long as they need (remote_waits.h).
+ *
  * In a deadlock with a transaction that uses several of the tables, this session releases its table
  * locks and starts again, so that the user's transaction survives.
  *
@@ -39,6 +41,7 @@
 #include "utils/timestamp.h"
 
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/snapshot_progress.h"
@@ -50,9 +53,11 @@
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/status/known_nodes.h"
+#include "schema/common/ddl_effects.h"
 #include "schema/locks/held_tables.h"
 #include "schema/locks/remote_waits.h"
 #include "tables/index_builder.h"
+#include "tables/table_dependents.h"
 #include "transaction/capture/capture.h"
 
 #define HOLDER_CHECK_MS 500		/* how often a wait looks for a deadlock across nodes */
@@ -72,6 +77,8 @@ static int	apply_pid = 0;		/* of the worker whose lock group it has joined */
 static TimeoutId session_timer; /* fires for the rest of the session */
 static Deadline grace_deadline;	/* when blocking transactions are aborted */
 static bool yields_in_deadlock; /* is this session the one to give up its locks? */
+static bool is_patient;			/* the current wait has no limit but lock_timeout */
+static volatile sig_atomic_t yields_to_apply;	/* the timer has canceled that wait */
 
 typedef struct HeldTable
 {
@@ -79,6 +86,8 @@ typedef struct HeldTable
 	const char *name;
 	LOCKMODE	mode;
 	bool		only_waits;		/* only wait for the holders of conflicting locks */
+	bool		with_dependents;	/* see HOLD_WITH_DEPENDENTS */
+	bool		is_being_marked;
 } HeldTable;
 
 /*
@@ -114,6 +123,16 @@ unpin_on_error(int code, Datum argument)
 	pinned_table_let_go();
 }
 
+/* Safe in signal context, because the leader of a lock group keeps its PGPROC while it has members. */
+static bool
+apply_waits_for_same_lock(void)
+{
+	const volatile PGPROC *apply = MyProc->lockGroupLeader;
+	const LOCK *lock = apply != NULL ? apply->waitLock : NULL;
+
+	return lock != NULL && lock == MyProc->waitLock;
+}
+
 /* Timer handler, run in signal context while this session waits for a lock. */
 static void
 check_blockers(void)
@@ -130,6 +149,14 @@ check_blockers(void)
 		CheckDeadLockAlert();
 	if (!deadline_has_passed(grace_deadline))
 		return;
+
+	/* Apply has queued after us, in spite of the pin.  The log must not wait as long as we may, so queue again. */
+	if (is_patient && apply_waits_for_same_lock())
+	{
+		yields_to_apply = true;
+		InterruptPending = QueryCancelPending = true;
+		SetLatch(MyLatch);
+	}
 
 	/* The grace period is over: have the lock watcher abort the transactions that block us. */
 	pg_atomic_write_u32(&QuorumShmem->impatient_pid, (uint32) MyProcPid);
@@ -198,7 +225,7 @@ watch_origin(uint32 node_id)
 						 WATCH_INTERVAL_MS);
 }
 
-/* Waits for the lock. Transactions that still block it after the grace period are aborted. */
+/* Waits for the lock. After the grace period, the lock watcher decides about the blocking transactions. */
 static void
 lock_with_grace_period(Oid relid, LOCKMODE mode)
 {
@@ -208,9 +235,12 @@ lock_with_grace_period(Oid relid, LOCKMODE mode)
 	PG_ENSURE_ERROR_CLEANUP(unpin_on_error, (Datum) 0);
 	{
 		pinned_table_ask(relid);
+		remote_waits_set_patient(is_patient);
 		lock_timer_start(check_blockers, POLL_INTERVAL_MS);
 		LockRelationOid(relid, mode);
 		lock_timer_stop();
+		CHECK_FOR_INTERRUPTS(); /* the timer may have canceled the wait as it ended */
+		remote_waits_set_patient(false);
 	}
 	PG_END_ENSURE_ERROR_CLEANUP(unpin_on_error, (Datum) 0);
 	pinned_table_let_go();
@@ -227,6 +257,7 @@ lock_table(const HeldTable *table)
 
 		if (!OidIsValid(relid))
 			return;				/* not created here yet, or already dropped */
+		is_patient = table->is_being_marked || relation_is_single_table(relid);
 		lock_with_grace_period(relid, table->mode);
 
 		/* The table may have been renamed or replaced during the wait. If so, try again. */
@@ -246,6 +277,8 @@ lock_all_or_none(const HeldTable *tables, int count)
 	Attempt		attempt;
 	volatile int locked = 0;
 
+	yields_to_apply = false;
+
 	/* Use a subtransaction, whose rollback releases the locks taken so far. */
 	attempt_begin(&attempt);
 	PG_TRY();
@@ -257,8 +290,10 @@ lock_all_or_none(const HeldTable *tables, int count)
 	PG_CATCH();
 	{
 		lock_timer_stop();
-		if (geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED)
+		if (geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED && !(yields_to_apply && geterrcode() == ERRCODE_QUERY_CANCELED))
 			PG_RE_THROW();
+		if (yields_to_apply)
+			QueryCancelPending = false; /* a deadlock may have been reported first */
 		FreeErrorData(attempt_failed(&attempt));
 		locked--;
 	}
@@ -340,7 +375,7 @@ wait_briefly(VirtualTransactionId holder, Deadline deadline)
  * that transaction gets the grace period.
  */
 static void
-await_holders_of(Oid relid, LOCKMODE mode)
+await_holders_of(Oid relid, LOCKMODE mode, bool only_users)
 {
 	VirtualTransactionId *holders;
 	LOCKTAG		tag;
@@ -351,7 +386,11 @@ await_holders_of(Oid relid, LOCKMODE mode)
 	for (int i = 0; i < count; i++)
 	{
 		Deadline	deadline = LockTimeout > 0 ? deadline_in_ms(LockTimeout) : NO_DEADLINE;
+		const PGPROC *process = BackendIdGetProc(VXID_BACKEND_ID(holders[i]));
 
+		/* A streaming worker, for one, may be applying the very transaction that waits here. */
+		if (only_users && process != NULL && !process_works_for_user(process->pid))
+			continue;
 		while (!wait_briefly(holders[i], deadline))
 			if (could_deadlock(holders[i]))
 				break;
@@ -363,9 +402,21 @@ static void
 await_holders(const HeldTable *tables, int count)
 {
 	for (int i = 0; i < count; i++)
-		await_holders_of(get_relname_relid(tables[i].name,
-										   get_namespace_oid(tables[i].schema_name, true)),
-						 tables[i].mode);
+	{
+		Oid			relid = get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true));
+		bool		is_marked = relation_is_single_table(relid);
+		List	   *relids = list_make1_oid(relid);
+		ListCell   *cell;
+
+		foreach(cell, is_marked && tables[i].with_dependents ? table_dependents_list(relid) : NIL)
+		{
+			const ObjectAddress *object = lfirst(cell);
+
+			relids = list_append_unique_oid(relids, ddl_relation_of(object->classId, object->objectId));
+		}
+		foreach(cell, list_delete_oid(relids, InvalidOid))
+			await_holders_of(lfirst_oid(cell), tables[i].mode, is_marked);
+	}
 }
 
 /* Parses the array that describe_tables() in cluster_locks.c builds. */
@@ -378,12 +429,13 @@ read_tables(ArrayType *array, int *count)
 
 	deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &texts, NULL, &text_count);
 	*count = text_count / 3;
-	tables = palloc((Size) *count * sizeof(HeldTable) + 1);
+	tables = palloc0((Size) *count * sizeof(HeldTable) + 1);
 	for (int i = 0; i < *count; i++)
 	{
 		tables[i].schema_name = TextDatumGetCString(texts[3 * i]);
 		tables[i].name = TextDatumGetCString(texts[3 * i + 1]);
 		tables[i].mode = atoi(TextDatumGetCString(texts[3 * i + 2]));
+		tables[i].with_dependents = strstr(TextDatumGetCString(texts[3 * i + 2]), HOLD_WITH_DEPENDENTS) != NULL;
 		tables[i].only_waits = tables[i].mode < 0 && tables[i].mode >= -AccessExclusiveLock;
 		if (tables[i].only_waits)
 			tables[i].mode = -tables[i].mode;
@@ -427,7 +479,7 @@ held_tables_block_writes(uint32 origin_id, int timeout_ms, const List *relids)
 		const char *schema_name = get_namespace_name(get_rel_namespace(lfirst_oid(cell)));
 
 		if (name != NULL && schema_name != NULL)
-			tables[count++] = (HeldTable) {schema_name, name, ShareRowExclusiveLock, false};
+			tables[count++] = (HeldTable) {schema_name, name, ShareRowExclusiveLock, .is_being_marked = true};
 	}
 	if (!join_apply_worker())
 		return false;

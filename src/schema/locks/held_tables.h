@@ -9,6 +9,9 @@
 
 #include "nodes/pg_list.h"
 
+/* After a negative lock mode: also wait for the users of local relations that depend on the table. */
+#define HOLD_WITH_DEPENDENTS "d"
+
 /*
  * Keeps all but the apply worker from changing these tables (OIDs) until this session's transaction
  * ends.  timeout_ms is the origin's lock_timeout.  Returns false if this node has no apply worker.

@@ -2,12 +2,13 @@
  * remote_waits.c
  *	  Follows a process's blockers to see whether it depends on another node; see the header.
  *
- * Locks: the mark is an ACCESS SHARE lock that nobody requests in a conflicting mode.
+ * Locks: each mark is an ACCESS SHARE lock that nobody requests in a conflicting mode.
  */
 #include "postgres.h"
 
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -17,24 +18,30 @@
 #include "utils/resowner.h"
 
 #include "base/node/shmem.h"
+#include "base/node/worker_type.h"
 #include "base/util/compat.h"
+#include "base/util/fixed_settings.h"
 #include "schema/locks/remote_waits.h"
 
-#define MARK_LOCK 0x5157		/* a sub-ID that PostgreSQL itself never locks */
+/* Sub-IDs that PostgreSQL itself never locks. */
+#define MARK_LOCK 0x5157
+#define PATIENCE_LOCK 0x5177
+
+#define WAIT_CLASS_MASK 0xFF000000
 
 static LOCKTAG
-mark_tag(void)
+mark_tag(uint16 mark)
 {
 	LOCKTAG		tag;
 
-	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, InvalidOid, MARK_LOCK);
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, InvalidOid, mark);
 	return tag;
 }
 
 void
 remote_waits_announce(void)
 {
-	LOCKTAG		tag = mark_tag();
+	LOCKTAG		tag = mark_tag(MARK_LOCK);
 	ResourceOwner saved = CurrentResourceOwner;
 
 	CurrentResourceOwner = TopTransactionResourceOwner;
@@ -42,10 +49,10 @@ remote_waits_announce(void)
 	CurrentResourceOwner = saved;
 }
 
-List *
-remote_waits_announced(void)
+static List *
+others_with_mark(uint16 mark)
 {
-	LOCKTAG		tag = mark_tag();
+	LOCKTAG		tag = mark_tag(mark);
 	int			count;
 	VirtualTransactionId *marked = GetLockConflicts(&tag, AccessExclusiveLock, &count);
 	List	   *pids = NIL;
@@ -58,6 +65,47 @@ remote_waits_announced(void)
 			pids = lappend_int(pids, process->pid);
 	}
 	return pids;
+}
+
+List *
+remote_waits_announced(void)
+{
+	return others_with_mark(MARK_LOCK);
+}
+
+void
+remote_waits_set_patient(bool is_patient)
+{
+	LOCKTAG		tag = mark_tag(PATIENCE_LOCK);
+
+	if (is_patient)
+		(void) LockAcquire(&tag, AccessShareLock, false, false);
+	else if (lock_is_held(&tag, AccessShareLock))
+		(void) LockRelease(&tag, AccessShareLock, false);
+}
+
+bool
+remote_waits_is_patient(int pid)
+{
+	return list_member_int(others_with_mark(PATIENCE_LOCK), pid);
+}
+
+bool
+process_works_for_user(int pid)
+{
+	bool		result = !is_our_worker(pid);
+
+	/* Any client can choose that application_name, but it only loses by doing so. */
+	for (int i = 1; result && i <= pgstat_fetch_stat_numbackends(); i++)
+	{
+		const PgBackendStatus *backend = &pgstat_get_local_beentry_by_index(i)->backendStatus;
+
+		if (backend->st_procpid == pid)
+			result = backend->st_backendType != B_AUTOVAC_WORKER &&
+				strncmp(backend->st_appname, INTERNAL_APPLICATION_PREFIX, strlen(INTERNAL_APPLICATION_PREFIX)) != 0;
+	}
+	pgstat_clear_backend_activity_snapshot();
+	return result;
 }
 
 /* The apply worker's lock group includes the sessions that hold locks for other nodes. */
@@ -95,6 +143,21 @@ may_wait_for_other_node(int pid)
 	foreach(cell, pids)
 		if (list_member_int(marked, lfirst_int(cell)) || is_in_apply_group(lfirst_int(cell)))
 			return true;
+	return false;
+}
+
+bool
+may_wait_for_log(int pid)
+{
+	ListCell   *cell;
+
+	foreach(cell, add_blockers(list_make1_int(pid)))
+	{
+		const volatile PGPROC *process = BackendPidGetProc(lfirst_int(cell));
+
+		if (process != NULL && (process->wait_event_info & WAIT_CLASS_MASK) == PG_WAIT_EXTENSION)
+			return true;
+	}
 	return false;
 }
 

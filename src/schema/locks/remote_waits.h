@@ -3,8 +3,8 @@
  *	  Tells whether a process may be waiting for another node.
  *
  * No server detects a deadlock that spans nodes.  Usually quorum.lock_grace_period ends it, but DDL
- * has two waits without that limit: for a table's users (held_tables.c), and for maintenance
- * (replica/apply/locks/lock_watcher.c).  Neither may wait for such a process.
+ * has waits without that limit: for a table's users (held_tables.c), for maintenance
+ * (replica/apply/locks/lock_watcher.c), and for the locks of marked tables.  None may wait for such a process.
  *
  * A cycle can leave a node only through apply, or through DDL that takes cluster locks.  Cycles of
  * waits for the schema change lock are ended in cluster_locks.c.
@@ -27,5 +27,18 @@ extern bool may_wait_for_other_node(int pid);
 
 /* Does this process block a marked one, directly or not? */
 extern bool remote_waits_are_blocked_by_me(void);
+
+/* Is the process, or one that blocks it, in any wait of an extension, such as the read barrier? */
+extern bool may_wait_for_log(int pid);
+
+/* False for autovacuum, and for our own workers and connections, whose work is repeated if it is aborted. */
+extern bool process_works_for_user(int pid);
+
+/*
+ * A patient process works for uncommitted DDL on marked tables.  The lock watcher aborts no user's
+ * transaction for it, except to end a deadlock.  The rollback after an error also ends this state.
+ */
+extern void remote_waits_set_patient(bool is_patient);
+extern bool remote_waits_is_patient(int pid);
 
 #endif							/* QUORUM_REMOTE_WAITS_H */

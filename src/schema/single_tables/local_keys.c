@@ -17,32 +17,34 @@
 #include "base/util/run_sql.h"
 #include "schema/single_tables/local_keys.h"
 
-void
+bool
 local_keys_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument)
 {
 	HeapTuple	tuple;
 	Form_pg_constraint key;
 
-	if (access != OAT_POST_CREATE || class_id != ConstraintRelationId || am_apply_worker ||
-		((ObjectAccessPostCreate *) argument)->is_internal || sql_is_running() ||
+	if (access != OAT_POST_CREATE || class_id != ConstraintRelationId || am_apply_worker || sql_is_running() ||
 		!replicated_tables_exist() || database_is_replicated())
-		return;
+		return false;
 
 	/* A table that another node is marking is created or compared here before it counts as replicated. */
 	if (internal_identity_is_assumed())
-		return;
+		return false;
 
 	/* The command that has written the row is still running. */
 	tuple = catalog_scan_object(ConstraintRelationId, object_id, SnapshotSelf);
 	key = tuple != NULL ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
-	if (key == NULL || key->contype != CONSTRAINT_FOREIGN || OidIsValid(key->conparentid) ||
-		replicated_table_by_relid(key->confrelid) == NULL ||
+	if (key == NULL || key->contype != CONSTRAINT_FOREIGN || replicated_table_by_relid(key->confrelid) == NULL ||
 		replicated_table_by_relid(key->conrelid) != NULL || relation_has_replicated_schema(key->conrelid))
-		return;
-	ereport(WARNING,
-			(errmsg("foreign key \"%s\" of local table \"%s\" references replicated table \"%s\"",
-					NameStr(key->conname), get_rel_name(key->conrelid), get_rel_name(key->confrelid)),
-			 errdetail("The key is not checked, and its actions do not run, when another node deletes or "
-					   "changes a referenced row."),
-			 errhint("Replicate the referencing table too, or watch quorum.problems for \"orphaned_rows\".")));
+		return false;
+
+	/* No warning for a key that the server creates again, or copies to a partition. */
+	if (!((ObjectAccessPostCreate *) argument)->is_internal && !OidIsValid(key->conparentid))
+		ereport(WARNING,
+				(errmsg("foreign key \"%s\" of local table \"%s\" references replicated table \"%s\"",
+						NameStr(key->conname), get_rel_name(key->conrelid), get_rel_name(key->confrelid)),
+				 errdetail("The key is not checked, and its actions do not run, when another node deletes or "
+						   "changes a referenced row."),
+				 errhint("Replicate the referencing table too, or watch quorum.problems for \"orphaned_rows\".")));
+	return relation_is_single_table(key->confrelid);
 }

@@ -14,6 +14,7 @@
 
 #include "catalog/objectaccess.h"
 
-extern void local_keys_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument);
+/* Returns true if the object is a new key from a local table to a marked one. */
+extern bool local_keys_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument);
 
 #endif							/* QUORUM_LOCAL_KEYS_H */

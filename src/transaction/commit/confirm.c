@@ -76,6 +76,7 @@ typedef struct Confirmation
 	uint64		next_index;		/* of the log, to be searched for answers */
 	int64		began_us;
 	Deadline	next_request;
+	int64		others_ms;		/* how long the others get after the first confirmation */
 	Deadline	others_due;		/* set by the first confirmation */
 	Deadline	replica_due;	/* set while no replica is applying the log */
 	Deadline	oldest_due;		/* the same for the members with the oldest version */
@@ -88,6 +89,7 @@ static uint64 first_statement_index = 0;
 
 static LocalTransactionId required_transaction = InvalidLocalTransactionId;
 static LocalTransactionId asks_all_in = InvalidLocalTransactionId;
+static LocalTransactionId awaits_blocked_in = InvalidLocalTransactionId;
 
 /* Set when the transaction has got its commit locks. */
 static LocalTransactionId locked_transaction = InvalidLocalTransactionId;
@@ -105,6 +107,12 @@ void
 confirm_ask_all(void)
 {
 	asks_all_in = LOCAL_XID(MyProc);
+}
+
+void
+confirm_await_blocked(void)
+{
+	awaits_blocked_in = LOCAL_XID(MyProc);
 }
 
 void
@@ -394,8 +402,10 @@ static void
 note_confirmation(Confirmation *confirmation, uint32 node_id)
 {
 	if (confirmation->confirmed == NIL)
-		confirmation->others_due = deadline_in_ms(ms_since(confirmation->began_us) + LATE_MS +
-												  quorum_lock_grace_period_ms);
+	{
+		confirmation->others_ms = ms_since(confirmation->began_us) + LATE_MS + quorum_lock_grace_period_ms;
+		confirmation->others_due = deadline_in_ms(confirmation->others_ms);
+	}
 	confirmation->confirmed = lappend_int(confirmation->confirmed, (int) node_id);
 }
 
@@ -432,19 +442,26 @@ read_answers(Confirmation *confirmation)
 
 /* With one confirmation in hand, a replica whose link is down gets no benefit of the doubt. */
 static bool
-awaits_others(const Confirmation *confirmation)
+awaits_others(Confirmation *confirmation)
 {
-	if (deadline_has_passed(confirmation->others_due))
-		return false;
+	bool		lacks_answer = false;
+
 	for (int i = 0; i < confirmation->status.member_count; i++)
 	{
 		const MemberState *member = &confirmation->status.members[i];
+		KnownNode	node;
 
-		if (is_unanswered(confirmation, member->node_id) && member->link.state == LINK_UP &&
-			state_of(member) > REPLICA_STOPPED)
-			return true;
+		if (!is_unanswered(confirmation, member->node_id) || member->link.state != LINK_UP ||
+			state_of(member) <= REPLICA_STOPPED)
+			continue;
+		lacks_answer = true;
+
+		/* The replica's time begins again when it has got its lock. */
+		if (awaits_blocked_in == LOCAL_XID(MyProc) && known_nodes_find(member->node_id, &node) &&
+			known_node_is_fresh(&node) && node.report.blocked_by != 0)
+			confirmation->others_due = deadline_in_ms(confirmation->others_ms);
 	}
-	return false;
+	return lacks_answer && !deadline_has_passed(confirmation->others_due);
 }
 
 /* With no replica in contact: is the quorum one that needs none? */
@@ -488,6 +505,7 @@ report_lock_timeout(const MemberState *member, uint32 blocker_pid)
 			 errmsg("canceling statement due to lock timeout"),
 			 errdetail("Node \"%s\" cannot apply this transaction while its process %u holds a "
 					   "conflicting lock. Nothing was committed.", member->node_name, blocker_pid),
+			 awaits_blocked_in == LOCAL_XID(MyProc) ? errhint("Retry when that process has ended its transaction.") :
 			 errhint("Retry when that process has ended its transaction, or set lock_timeout "
 					 "above quorum.lock_grace_period.")));
 }

@@ -19,6 +19,9 @@ extern void confirm_require(void);
 /* Any server may have an object that refuses this transaction, so also ask learners and those that lag. */
 extern void confirm_ask_all(void);
 
+/* Do not commit without a replica that waits for a lock, since apply would then abort its holder. */
+extern void confirm_await_blocked(void);
+
 /*
  * If the transaction has replicated DDL and the log format knows confirmation, takes the locks of
  * ddl_commit_locks.h, which keep related DDL from committing.  Does so even with quorum.confirm_ddl off.

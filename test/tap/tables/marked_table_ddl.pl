@@ -171,6 +171,22 @@ like($marking->query('COMMIT'), qr/^40001/, 'and fails if the referenced table i
 $n2->sql('DROP TABLE late');
 $n1->sql('DROP TABLE stale CASCADE');
 
+# ---- a marked table's name stays on a marked table
+
+mark('rate', 'id int PRIMARY KEY', 'VALUES (1)');
+my $load = 'CREATE TABLE loaded (LIKE rate INCLUDING ALL); INSERT INTO loaded VALUES (2)';
+my $swap = 'ALTER TABLE rate RENAME TO former; ALTER TABLE loaded RENAME TO rate';
+foreach my $sql ("$load; $swap", "$load; $swap; DROP TABLE former CASCADE", 'DROP TABLE rate CASCADE; SELECT 1 AS id INTO rate',
+	'ALTER TABLE rate SET SCHEMA archive; CREATE TABLE rate (id int) PARTITION BY LIST (id)')
+{
+	$n1->refuses($sql, "BEGIN; $sql; COMMIT", '0A000', qr/name of replicated table "rate".*HINT: .*quorum.replicate/s);
+}
+migrate($n1, "SAVEPOINT s; $load; $swap; ROLLBACK TO s");
+migrate($n1, "$load; RESET ROLE; SELECT quorum.replicate('loaded'); $swap; DROP TABLE former CASCADE");
+all_show('TABLE rate', 2, 'the names can be exchanged after the new table is marked');
+migrate($n1, 'ALTER TABLE rate RENAME TO tariff; CREATE VIEW rate AS TABLE tariff');
+$n1->sql('DROP TABLE tariff CASCADE');
+
 # ---- copies as older releases took them over: other defaults, other names, and the leftover of a failed index
 
 $n1->sql('SET ROLE app; CREATE TABLE legacy (id int PRIMARY KEY, n int DEFAULT 1 CONSTRAINT positive CHECK (n > 0));

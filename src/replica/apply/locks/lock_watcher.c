@@ -12,6 +12,8 @@
  *
  * A database worker counts as the apply worker while it has the turn (ipc/apply/database_tasks.h).
  *
+ * Uncommitted DDL on marked tables waits for users' transactions instead (is_waited_for()).
+ *
  * It also ends deadlocks between those sessions, maintenance and local migrations (schema/locks/remote_waits.h).
  *
  * Must never signal a backend that has proposed: its verdict comes from the log (abort_mark_set sees to that).  Locks: the lock
@@ -273,7 +275,9 @@ abort_blocker(int pid, VirtualTransactionId vxid)
 {
 	if (streaming_abort_worker(pid) || index_builder_give_way(pid) || dry_run_give_way(pid))
 		return;
-	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)))
+
+	/* Maintenance that has reached a read barrier waits for the apply worker that it blocks. */
+	if (maintenance_is_under_way(VXID_BACKEND_ID(vxid)) && !read_round_has_reader(VXID_BACKEND_ID(vxid)))
 	{
 		QuorumShmem->apply_waits_for_pid = QuorumShmem->apply_blocked_by = pid;
 		apply_give_way(pid, vxid);
@@ -317,6 +321,23 @@ abort_blocker_of_confirmation(int pid, VirtualTransactionId vxid)
 }
 
 /*
+ * A server that shares only marked tables has work of its own, such as its backup.  DDL that has not
+ * committed waits for that, unless it may in turn be waiting for the DDL.
+ */
+static bool
+is_waited_for(int pid, int blocked_pid)
+{
+	if (!process_works_for_user(pid) || may_wait_for_other_node(pid))
+		return false;
+	if (blocked_pid != applier_pid())
+		return true;
+
+	/* A dry run holds up the log.  Its origin keeps waiting for as long as this node reports a blocker. */
+	QuorumShmem->apply_blocked_by = pid;
+	return !may_wait_for_log(pid);
+}
+
+/*
  * A backend that was in the way may have ended its transaction, and begun another, before it is asked which it is in.  So two looks are taken: one that
  * stands in the way in both, in the same transaction, did so in that one.
  */
@@ -325,15 +346,19 @@ abort_blockers_of(int blocked_pid, void (*abort_one) (int pid, VirtualTransactio
 {
 	int			before_count;
 	int			count;
+	bool		is_patient = remote_waits_is_patient(blocked_pid);
 	Blocker    *before = find_blockers(blocked_pid, &before_count);
 	Blocker    *blockers = before_count > 0 ? find_blockers(blocked_pid, &count) : NULL;
 
+	/* Ask before and after, because the wait may have begun or timed out meanwhile. */
+	is_patient = is_patient || remote_waits_is_patient(blocked_pid);
 	for (int i = 0; blockers != NULL && i < count; i++)
 		for (int j = 0; j < before_count; j++)
 			if (before[j].pid == blockers[i].pid && VirtualTransactionIdIsValid(blockers[i].vxid) &&
 				VirtualTransactionIdEquals(before[j].vxid, blockers[i].vxid))
 			{
-				abort_one(blockers[i].pid, blockers[i].vxid);
+				if (!is_patient || !is_waited_for(blockers[i].pid, blocked_pid))
+					abort_one(blockers[i].pid, blockers[i].vxid);
 				break;
 			}
 }
@@ -499,7 +524,8 @@ quorum_lock_watcher_main(Datum argument)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		hurry_index_builder();
-		(void) worker_reload_config();
+		if (worker_reload_config())
+			continue;			/* that wakeup ends no grace period, and a blocked process calls again */
 		impatient_pid = (int) pg_atomic_exchange_u32(&QuorumShmem->impatient_pid, 0);
 		if (impatient_pid != 0)
 		{
