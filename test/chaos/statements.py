@@ -153,6 +153,7 @@ ROWS = {
         'CREATE TEMP TABLE IF NOT EXISTS temporary ON COMMIT DROP AS SELECT id FROM kv']),
     'message': Kind('', [
         "NOTIFY channel, '{r}'",
+        "SELECT pg_current_xact_id(), pg_notify('channel', '{r}')",
         "SELECT pg_logical_emit_message(true, 'p', '{r}')"]),
     'cursor': Kind('kv', [
         'DECLARE c{r} CURSOR FOR SELECT id FROM kv WHERE id >= {a} FOR UPDATE ; FETCH c{r} ; '

@@ -12,6 +12,7 @@
 #include "base/node/commit_token.h"
 
 #define NONCE_DIGITS 16
+#define LOCAL_MARK ".local"
 #define TOKEN_SEED UINT64CONST(0x70CE70CE00000005)
 
 /* Digits without a sign, a leading zero or blanks, so that a number has one text. */
@@ -60,17 +61,19 @@ commit_token_parse(const char *text, ProposalToken *token)
 
 	if (!parse_number(&text, '.', &origin) || origin > PG_UINT32_MAX ||
 		!parse_number(&text, '.', &token->incarnation) || !parse_number(&text, '.', &token->sequence) ||
-		!parse_nonce(&text, &token->nonce) || !parse_after_index(text, &token->after_index))
+		!parse_nonce(&text, &token->nonce))
 		return false;
 	token->origin = (uint32) origin;
-	return true;
+	token->lost_local_changes = strncmp(text, LOCAL_MARK, strlen(LOCAL_MARK)) == 0;
+	return parse_after_index(text + (token->lost_local_changes ? strlen(LOCAL_MARK) : 0), &token->after_index);
 }
 
 char *
 commit_token_text(const ProposalToken *token)
 {
-	char	   *text = psprintf("%u." UINT64_FORMAT "." UINT64_FORMAT ".%016llx", token->origin, token->incarnation,
-								token->sequence, (unsigned long long) token->nonce);
+	char	   *text = psprintf("%u." UINT64_FORMAT "." UINT64_FORMAT ".%016llx%s", token->origin, token->incarnation,
+								token->sequence, (unsigned long long) token->nonce,
+								token->lost_local_changes ? LOCAL_MARK : "");
 
 	return token->after_index == 0 ? text : psprintf("%s." UINT64_FORMAT, text, token->after_index);
 }

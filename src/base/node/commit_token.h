@@ -20,6 +20,7 @@ typedef struct ProposalToken
 	uint64		sequence;
 	uint64		nonce;
 	uint64		after_index;	/* its entry stands behind this one, if it is in the log; 0: not known */
+	bool		lost_local_changes; /* so its entry is only a part of the transaction */
 } ProposalToken;
 
 /* Is it the token of a proposal?  Then no client may choose it. */

@@ -284,6 +284,50 @@ proposal_submit_note(const char *payload, Size length)
 		free_payload(copy);
 }
 
+static struct
+{
+	int			slot;
+	dsa_pointer payload;		/* invalid if there is no note */
+	Size		length;
+}			prepared_note;
+
+/* After an error, the abort frees the slot with wait_queue_leave(). */
+bool
+proposal_prepare_note(const char *payload, Size length)
+{
+	Assert(!DsaPointerIsValid(prepared_note.payload));
+	prepared_note.slot = wait_queue_take_slot(length);
+	if (prepared_note.slot == NO_SLOT)
+		return false;
+	prepared_note.payload = copy_payload(payload, length);
+	prepared_note.length = length;
+	return true;
+}
+
+void
+proposal_send_prepared_note(void)
+{
+	int64		now;
+
+	if (!DsaPointerIsValid(prepared_note.payload))
+		return;
+	now = monotonic_us();
+	SpinLockAcquire(&proposal_queue->mutex);
+	wait_queue_slot_is_used();
+	put_into_queue(prepared_note.slot, PROPOSAL_NOTE, prepared_note.payload, prepared_note.length, now);
+	SpinLockRelease(&proposal_queue->mutex);
+	prepared_note.payload = InvalidDsaPointer;
+	wake_worker(prepared_note.length);
+}
+
+void
+proposal_drop_prepared_note(void)
+{
+	if (DsaPointerIsValid(prepared_note.payload))
+		free_payload(prepared_note.payload);
+	prepared_note.payload = InvalidDsaPointer;
+}
+
 /* False: the transaction is doomed. */
 static bool
 put_into_slot(int slot, ProposalKind kind, dsa_pointer payload, Size length, uint64 *sequence)

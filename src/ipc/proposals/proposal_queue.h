@@ -92,6 +92,14 @@ extern int	proposal_submit(ProposalKind kind, const char *payload, Size length, 
 /* A PROPOSAL_NOTE, if there is room just now: never raises an error, so that it may be called in an abort. */
 extern void proposal_submit_note(const char *payload, Size length);
 
+/*
+ * A PROPOSAL_NOTE that follows the local commit.  The first function waits for room as proposal_submit()
+ * does, and returns false if the quorum is lost meanwhile.  The others cannot fail, and may find no note.
+ */
+extern bool proposal_prepare_note(const char *payload, Size length);
+extern void proposal_send_prepared_note(void);
+extern void proposal_drop_prepared_note(void);
+
 extern void proposal_poll(int slot, ProposalOutcome *outcome);
 extern bool proposal_take_turn(int slot);		/* CHOSEN, and may be committed -> GRANTED */
 extern void proposal_doubt(int slot);			/* an error was raised: call it before the transaction aborts */

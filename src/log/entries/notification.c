@@ -29,10 +29,10 @@ notification_queue_is_full(void)
 }
 
 void
-notification_put(StringInfo buffer, const char *channel, const char *payload)
+notification_put(StringInfo buffer, uint64 flags, const char *channel, const char *payload)
 {
 	pq_sendbyte(buffer, WRITESET_NOTIFICATION);
-	pq_sendint64(buffer, 0);	/* no table */
+	pq_sendint64(buffer, flags);
 	writeset_put_text(buffer, channel);
 	writeset_put_text(buffer, payload);
 }
@@ -51,7 +51,7 @@ report_full_queue(void)
 }
 
 void
-notification_apply(WriteSetReader *reader)
+notification_apply(WriteSetReader *reader, bool was_sent_here)
 {
 	char	   *channel = writeset_read_text(reader);
 	char	   *payload = writeset_read_text(reader);
@@ -60,6 +60,8 @@ notification_apply(WriteSetReader *reader)
 		writeset_malformed("a notification has a wrong length");
 	(void) pg_verifymbstr(channel, (int) strlen(channel), false);
 	(void) pg_verifymbstr(payload, (int) strlen(payload), false);
+	if (was_sent_here)
+		return;
 	if (notification_queue_is_full())
 		report_full_queue();
 	else

@@ -17,10 +17,13 @@
 /* Is the NOTIFY queue too full for a transaction whose commit must not fail? */
 extern bool notification_queue_is_full(void);
 
-/* Appends a WRITESET_NOTIFICATION operation. */
-extern void notification_put(StringInfo buffer, const char *channel, const char *payload);
+/* The origin's listeners have it already.  Other nodes ignore the flag, so it needs no log format. */
+#define NOTIFICATION_SENT_AT_ORIGIN 1
+
+/* Appends a WRITESET_NOTIFICATION operation, with the flags in place of a table ID. */
+extern void notification_put(StringInfo buffer, uint64 flags, const char *channel, const char *payload);
 
 /* Applies the body of that operation.  This node's listeners are notified at commit. */
-extern void notification_apply(WriteSetReader *reader);
+extern void notification_apply(WriteSetReader *reader, bool was_sent_here);
 
 #endif							/* QUORUM_NOTIFICATION_H */

@@ -71,7 +71,7 @@ typedef enum WriteSetOperation
 	WRITESET_REINDEX = 'i',		/* u64 0, and what tables/reindex_queue.h says.  From log format 5 on */
 	WRITESET_DATABASE_COMMAND = 'd',	/* u64 tag, and what schema/databases/database_record.h says.  From log format 5 on */
 	WRITESET_STREAM = 'm',		/* u64 0, and what log/markers/stream_operations.h says.  From log format 4 on */
-	WRITESET_NOTIFICATION = 'M',	/* u64 0, text channel and payload: for the listeners of other nodes.  From log format 3 on */
+	WRITESET_NOTIFICATION = 'M',	/* u64 flags, text channel and payload: for the listeners of other nodes.  From log format 3 on */
 	WRITESET_TYPE_LABEL = 'L'	/* u64 0, u8 1 if after its neighbour, 2 if renamed, text schema, type, label, neighbour or old label.  From log format 3 on */
 } WriteSetOperation;
 

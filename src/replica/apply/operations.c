@@ -120,7 +120,7 @@ apply_reindex(const Operation *op)
 static void
 apply_notification(const Operation *op)
 {
-	notification_apply(op->reader);
+	notification_apply(op->reader, op->is_from_here && (op->table_id & NOTIFICATION_SENT_AT_ORIGIN) != 0);
 }
 
 static void

@@ -12,6 +12,7 @@
  *	 4. An error while the slot is held, whoever raises it, gives it up: the apply worker performs the entry.  Such an error says
  *		08007, never what class it had: the client must not take it for "not committed".
  *	 5. While there is a quorum, nothing that the client asks for abandons a proposed write set at once (must_await_verdict()).
+ *	 6. No timeout abandons a transaction with local changes while it can still commit (may_still_commit()).
  *
  * Locks: none held while waiting but those of the transaction.
  */
@@ -93,6 +94,7 @@ typedef struct GateState
 	uint64		sequence;
 	uint64		after_index;	/* chosen before it was queued, so not its own */
 	uint64		nonce;			/* of a write set without a token */
+	LocalChanges local_changes; /* what abandoning it would lose */
 	bool		granted;
 	bool		interrupts_held;
 	bool		was_sole_voter; /* when it was queued */
@@ -133,6 +135,8 @@ token_text(void)
 	token.sequence = gate.sequence;
 	token.nonce = gate.nonce;
 	token.after_index = gate.after_index;
+	token.lost_local_changes = gate.local_changes == LOCAL_CHANGES_CERTAIN &&
+		log_format_in_force() >= LOG_FORMAT_LOCAL_TOKENS;
 	return commit_token_text(&token);
 }
 
@@ -149,7 +153,11 @@ put_unknown_outcome(const char *token, uint64 after_index)
 	char	   *behind = after_index != 0 ? psprintf(", " UINT64_FORMAT, after_index) : "";
 
 	errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN);
-	errdetail("The transaction was proposed to the quorum and may still be committed. Transaction token: %s.", token);
+	if (gate.local_changes == LOCAL_CHANGES_CERTAIN)
+		errdetail("The transaction's local changes were rolled back, but its replicated changes were proposed "
+				  "to the quorum and may still be committed. Transaction token: %s.", token);
+	else
+		errdetail("The transaction was proposed to the quorum and may still be committed. Transaction token: %s.", token);
 	errhint("To get the final outcome, run SELECT * FROM quorum.outcome(%s%s) on any node within an hour.", quote_literal_cstr(token), behind);
 }
 
@@ -239,11 +247,27 @@ must_await_verdict(int64 since)
 		ms_since(since) < VERDICT_GRACE_MS;
 }
 
+/* An entry that is chosen needs no quorum any more, only the apply of those before it. */
+static bool
+may_still_commit(void)
+{
+	ProposalOutcome outcome;
+
+	proposal_poll(gate.slot, &outcome);
+	if (outcome.state == PROPOSAL_CHOSEN)
+		return pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0;
+	return outcome.state != PROPOSAL_QUEUED && pg_atomic_read_u32(&QuorumShmem->may_write) != 0;
+}
+
 static bool
 defer_interrupt(void)
 {
 	if (gate.interrupted_at == 0)
 		gate.interrupted_at = monotonic_us();
+
+	/* A driver's timeout arrives as a cancel or a closed connection.  A termination must still work. */
+	if (gate.local_changes == LOCAL_CHANGES_CERTAIN && !ProcDiePending && may_still_commit())
+		return true;
 	return must_await_verdict(gate.interrupted_at);
 }
 
@@ -317,6 +341,12 @@ note_progress(const ProposalOutcome *outcome)
 static void
 check_timeout(void)
 {
+	/* The time counts from the loss of the quorum, so that a long wait also survives an election. */
+	if (gate.local_changes != LOCAL_CHANGES_NONE && may_still_commit())
+	{
+		gate.waits_since = monotonic_us();
+		return;
+	}
 	if (quorum_commit_timeout_ms == 0 || ms_since(gate.waits_since) < quorum_commit_timeout_ms)
 		return;
 	if (proposal_withdraw(gate.slot))
@@ -324,6 +354,10 @@ check_timeout(void)
 		forget_slot();
 		gate_report_no_writes();
 	}
+
+	/* It may have been proposed since the first check. */
+	if (gate.local_changes != LOCAL_CHANGES_NONE && may_still_commit())
+		return;
 
 	/* Any role can set a short timeout, which must not end the term of all others. */
 	if (writer_is_single_primary() && must_await_verdict(gate.waits_since))
@@ -490,6 +524,7 @@ enter(ProposalKind kind, char *payload, Size length)
 {
 	check_entry_size(length);
 	put_nonce(kind, payload, length);
+	gate.local_changes = kind == PROPOSAL_WRITE_SET ? written_local_changes() : LOCAL_CHANGES_NONE;
 	gate.was_sole_voter = has_one_voter();
 	gate.after_index = turn_chosen_index();
 	gate.began_at = monotonic_us();
@@ -664,6 +699,7 @@ pre_commit(void)
 	gate.flow = capture_is_empty() || capture_changes_schema() ?
 		(FlowPass) {0} : flow_control_wait(change_store_length());
 	sequence_commit_prepare();
+	notifications_prepare_own_entry();
 	if (capture_is_empty() && !lock_guard_exists())
 	{
 		change_store_close_file();	/* all of it was rolled back */
@@ -734,6 +770,7 @@ at_commit(void)
 		service_changes_committed(position_last_committed());
 	}
 	chunks_committed();
+	proposal_send_prepared_note();
 	forget_transaction();
 }
 
@@ -748,6 +785,7 @@ at_abort(void)
 		abandon();
 	forget_slot();
 	wait_queue_leave();			/* a session that was terminated while it waited for a slot */
+	proposal_drop_prepared_note();
 	chunks_abandon();
 	position_at_abort();
 	forget_transaction();

@@ -285,6 +285,17 @@ somebody_elses(void)
 	return outcome;
 }
 
+/* Neither "committed" nor "rejected" is true.  Released programs look at their tables after "unknown". */
+static Outcome
+partly_committed(uint64 log_index)
+{
+	ereport(WARNING,
+			(errmsg("only the replicated changes of the transaction were committed"),
+			 errdetail("Its local changes were rolled back when its COMMIT failed."),
+			 errhint("Repeat the local changes on the server that ran the transaction.")));
+	return (Outcome) {.is_known = true, .is_forgotten = true, .log_index = log_index};
+}
+
 /* An administrator asks for what a client was told; a client for its own. */
 static bool
 may_ask_for_others(void)
@@ -323,6 +334,8 @@ quorum_outcome(PG_FUNCTION_ARGS)
 		outcome = look_into_log(&token);
 		if (!outcome.is_known)
 			outcome = fence_proposal(&token, commit_token_hash(token_text));
+		if (outcome.is_committed && token.lost_local_changes)
+			outcome = partly_committed(outcome.log_index);
 	}
 	turn_note_told(outcome.log_index);
 	if (get_call_result_type(fcinfo, NULL, &row_type) != TYPEFUNC_COMPOSITE)

@@ -34,14 +34,18 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/hook_call.h"
 #include "base/util/sql_functions.h"
+#include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/notification.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/foreign_tables.h"
 #include "transaction/capture/effects/notifications.h"
+#include "transaction/capture/keys/lock_guard.h"
 #include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/writer.h"
 
@@ -59,6 +63,7 @@ typedef struct Notification
 
 
 static bool notifies = false;
+static bool follow_commit = false;
 
 /*
  * The current transaction's notifications in order, without duplicates, as PostgreSQL sends them.
@@ -155,6 +160,17 @@ notifications_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId 
 	}
 }
 
+static void
+warn_of_local_delivery(void)
+{
+	ereport(WARNING,
+			(errmsg("notifications reach the listeners of this node only"),
+			 foreign_tables_are_written() ?
+			 errdetail("The transaction has written a foreign table, whose server does not wait "
+					   "for the quorum.") :
+			 errdetail("This node does not currently accept writes to replicated tables.")));
+}
+
 /*
  * Must the notifications go into the write set?  In single-primary mode all listeners are on the
  * primary, so the log needs notifications only along with rows, in case another process applies the
@@ -170,30 +186,58 @@ are_for_others(void)
 		return false;
 	if (gate_is_open())
 		return true;
-	ereport(WARNING,
-			(errmsg("notifications reach the listeners of this node only"),
-			 foreign_tables_are_written() ?
-			 errdetail("The transaction has written a foreign table, whose server does not wait "
-					   "for the quorum.") :
-			 errdetail("This node does not currently accept writes to replicated tables.")));
+	warn_of_local_delivery();
 	return false;
+}
+
+static void
+add_to_write_set(void)
+{
+	StringInfoData operation;
+
+	initStringInfo(&operation);
+	for (int i = 0; i < notification_count; i++)
+	{
+		resetStringInfo(&operation);
+		notification_put(&operation, 0, notifications[i].channel, notifications[i].payload);
+		capture_add_rows(operation.data, operation.len);
+	}
+	pfree(operation.data);
 }
 
 pg_attribute_hot void
 notifications_capture(void)
 {
-	StringInfoData operation;
-
 	if (notification_count == 0 || !are_for_others())
 		return;
-	initStringInfo(&operation);
-	for (int i = 0; i < notification_count; i++)
-	{
-		resetStringInfo(&operation);
-		notification_put(&operation, notifications[i].channel, notifications[i].payload);
-		capture_add_rows(operation.data, operation.len);
-	}
-	pfree(operation.data);
+
+	/* A required lock or an idempotency key lets the log decide whether the transaction commits. */
+	follow_commit = capture_is_empty() && !lock_guard_exists() && quorum_token[0] == '\0' &&
+		TransactionIdIsValid(GetTopTransactionIdIfAny());
+	if (!follow_commit)
+		add_to_write_set();
+}
+
+/* The entry is queued while the commit still holds PostgreSQL's lock for NOTIFY, and so in commit order. */
+pg_attribute_hot void
+notifications_prepare_own_entry(void)
+{
+	StringInfoData entry;
+
+	if (!follow_commit)
+		return;
+	initStringInfo(&entry);
+	writeset_begin(&entry);
+	for (int i = 0; i < notification_count && entry.len <= LOG_ENTRY_MAX_BYTES; i++)
+		notification_put(&entry, NOTIFICATION_SENT_AT_ORIGIN, notifications[i].channel, notifications[i].payload);
+	writeset_finish(&entry, turn_applied_index(), 0, 0, 0, notification_count);
+
+	/* A sequence may have given the transaction a write set after all, and only that can have chunks. */
+	if (!capture_is_empty() || entry.len > LOG_ENTRY_MAX_BYTES)
+		add_to_write_set();
+	else if (!proposal_prepare_note(entry.data, entry.len))
+		warn_of_local_delivery();
+	pfree(entry.data);
 }
 
 void
@@ -211,6 +255,7 @@ pg_attribute_hot void
 notifications_forget(void)
 {
 	notifies = false;
+	follow_commit = false;
 	notifications = NULL;		/* the memory is freed with the transaction */
 	notification_count = 0;
 	noted_hashes = NULL;

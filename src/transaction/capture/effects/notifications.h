@@ -5,6 +5,8 @@
  * PostgreSQL holds notifications until commit, and then delivers them to local listeners.  In
  * multi-primary mode they also go into the write set, so that listeners on other nodes receive
  * them.  If a backend abandons its transaction, the process that applies it sends them instead.
+ * A transaction that has only local changes does not wait for the log: its notifications follow the
+ * commit, in an entry of their own.
  *
  * The queue may be full at commit.  The quorum has agreed by then, so this is checked earlier.
  */
@@ -17,6 +19,9 @@
 
 /* Before commit: adds the notifications to the write set if other nodes need them. */
 extern void notifications_capture(void);
+
+/* Once the write set is complete: prepares the entry of those that are to follow the commit. */
+extern void notifications_prepare_own_entry(void);
 
 /* Raises an error if the transaction notifies and the queue may have no room. */
 extern void notifications_check_room(void);
