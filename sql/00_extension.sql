@@ -144,14 +144,37 @@ SELECT * FROM differences((SELECT string_agg(format('ALTER ROLE %I RENAME TO %I'
 SELECT * FROM differences('ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC; ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO PUBLIC;
 						   ALTER DEFAULT PRIVILEGES REVOKE ALL ON FUNCTIONS FROM PUBLIC');
 
--- default_privileges_do_not_change_what_public_may_do
-CREATE FUNCTION of_public(preparation text) RETURNS TABLE (object text, privileges text) LANGUAGE sql AS $$
-	SELECT object, CASE WHEN value IS NOT NULL THEN substring(value FROM '"=(\w+)/') WHEN property = 'proacl' THEN 'X' END
-	FROM created_by(preparation || '; CREATE EXTENSION pg_quorum') WHERE property IN ('relacl', 'proacl', 'nspacl')
-$$;
-SELECT * FROM of_public('ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC; ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO PUBLIC;
-						 ALTER DEFAULT PRIVILEGES GRANT ALL ON SEQUENCES TO PUBLIC; ALTER DEFAULT PRIVILEGES REVOKE ALL ON FUNCTIONS FROM PUBLIC')
-EXCEPT SELECT * FROM of_public('');
+-- default_privileges_have_no_effect
+CREATE ROLE regress_app;
+SELECT * FROM created_by('ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC, regress_app;
+	ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO PUBLIC, regress_app; ALTER DEFAULT PRIVILEGES GRANT ALL ON TYPES TO regress_app;
+	ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO regress_app; ALTER DEFAULT PRIVILEGES REVOKE ALL ON FUNCTIONS FROM PUBLIC;
+	CREATE EXTENSION pg_quorum')
+EXCEPT SELECT * FROM created_by('CREATE EXTENSION pg_quorum');
+
+-- no_update_changes_the_privileges_of_an_older_object
+-- Releases 1.1 and 1.2 did that on purpose, for pg_monitor and the extension's own roles.
+SELECT version, changed.*
+FROM unnest('{1.2, 1.3, 1.4}'::text[]) AS version,
+	format('CREATE EXTENSION pg_quorum VERSION %L; ALTER DEFAULT PRIVILEGES REVOKE ALL ON FUNCTIONS FROM PUBLIC;
+		ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC;
+		REVOKE ALL ON ALL ROUTINES IN SCHEMA quorum FROM PUBLIC; REVOKE ALL ON ALL TABLES IN SCHEMA quorum FROM PUBLIC;', version) AS closed,
+	LATERAL (SELECT * FROM created_by(closed) WHERE property ~ 'acl$'
+			 EXCEPT SELECT * FROM created_by(closed || 'ALTER EXTENSION pg_quorum UPDATE')) AS changed;
+
+-- a_new_variant_of_a_function_has_the_privileges_of_the_old_one_and_default_privileges_stay
+BEGIN;
+ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO regress_app;
+CREATE EXTENSION pg_quorum VERSION '1.0';
+REVOKE ALL ON FUNCTION quorum.node_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_status() TO regress_app;
+ALTER EXTENSION pg_quorum UPDATE;
+CREATE TABLE later ();
+SELECT has_function_privilege('public', 'quorum.node_status_1_2()', 'EXECUTE') AS public,
+	has_function_privilege('regress_app', 'quorum.node_status_1_2()', 'EXECUTE') AS app,
+	has_table_privilege('regress_app', 'later', 'SELECT') AS by_default;
+ROLLBACK;
+DROP ROLE regress_app;
 
 -- a_new_installation_uses_no_operator_of_a_user_and_restores_the_search_path
 BEGIN;
@@ -175,6 +198,6 @@ CREATE SCHEMA quorum;
 CREATE EXTENSION pg_quorum;
 DROP SCHEMA quorum;
 
-DROP FUNCTION differences, of_public, created_by;
+DROP FUNCTION differences, created_by;
 DROP TABLE updated, released_objects;
 DROP VIEW extension_objects;

@@ -132,6 +132,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	extension_script_utility,	/* this one and the next explain catalog rows outside of a bracket */
 	repack_utility,
 	catalog_writes_utility,		/* around every step that may write catalogs */
+	own_privileges_utility,
 	extension_guard_utility,	/* its changes are this node's own, so they precede the next */
 	repeated_reindex_utility,	/* like the next one */
 	clustered_index_utility,	/* may commit, so the next step must have finished */

@@ -139,7 +139,12 @@ def pods():
                                             for address in runner.endpoints["db-readers"]], [["7MB"]] * 3)
     check("two pods were ready all the time", runner.fewest_ready, 2)
     check("the secrets have stayed", (secret("db"), secret("db-tls")) == secrets)
-    found = metrics(release.writing_pod())
+    pod = release.writing_pod()
+    for host in ("/var/run/postgresql", "127.0.0.1"):
+        check(f"the exporter cannot log in as the superuser at {host}",
+              pod.containers["metrics"].execute("psql", "-wh", host, "-U", "postgres", "-c", "").returncode, 2)
+    query(login, pod.address, f"ALTER ROLE quorum_monitor PASSWORD '{secret('db')['monitor-password']}'")
+    found = metrics(pod)
     check("the exporter has the cluster's metrics", [found[name] for name in (
         "pg_exporter_last_scrape_error", "pg_quorum_status_is_leader", "pg_quorum_backup_failing")], ["0", "1", "0"])
 

@@ -145,7 +145,7 @@ spec:
             - {name: init, mountPath: /docker-entrypoint-initdb.d, readOnly: true}
             {{- include "pg-quorum.dataMounts" . | nindent 12 }}
 
-        # The other containers log in on the socket, without a password, so that a changed one cannot stop them.
+        # This container and "backup" log in on the socket, without a password, so that a changed one cannot stop them.
         - name: label-writer
           {{- include "pg-quorum.container" . | nindent 10 }}
           command:
@@ -165,17 +165,17 @@ spec:
             - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
         {{- if .Values.metrics.enabled }}
 
+        # The exporter is open to the network, so it must not have the socket, which admits a superuser.
         - name: metrics
           {{- include "pg-quorum.container" . | nindent 10 }}
           command: [prometheus-postgres-exporter, --extend.query-path=/usr/share/pg_quorum/queries.yaml]
           env:
-            - {name: DATA_SOURCE_NAME, value: host=/var/run/postgresql user=quorum_monitor sslmode=disable}
+            - {name: DATA_SOURCE_NAME, value: host=127.0.0.1 user=quorum_monitor sslmode=disable}
+            - {name: PGPASSWORD, valueFrom: {{ include "pg-quorum.password" (list . "monitor-password") }}}
             - {name: PGDATABASE, value: {{ quote .Values.database }}}
           ports:
             - {name: metrics, containerPort: 9187}
           resources: {{ toJson .Values.sidecarResources }}
-          volumeMounts:
-            - {name: socket, mountPath: /var/run/postgresql, readOnly: true}
         {{- end }}
         {{- if $backup.enabled }}
 

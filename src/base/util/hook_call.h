@@ -53,6 +53,7 @@ extern void idle_abort_utility(UtilityCall *call);
 extern void quarantine_utility(UtilityCall *call);
 extern void barrier_utility(UtilityCall *call);
 extern void catalog_writes_utility(UtilityCall *call);
+extern void own_privileges_utility(UtilityCall *call);
 extern void extension_guard_utility(UtilityCall *call);
 extern void ddl_capture_utility(UtilityCall *call);
 extern void extension_script_utility(UtilityCall *call);

@@ -156,6 +156,13 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"If it needs none, turn archive_mode off and reset quorumctl.archiving_stopped there.",
 		.keeps_rank = true
 	},
+	[PROBLEM_STRAY_PRIVILEGES] = {
+		"stray_privileges", "has roles that got access to the extension through default privileges",
+		"On that node, set quorum.ddl to local, and REVOKE ALL from those roles on schema quorum, and on ALL TABLES "
+		"and ALL ROUTINES in it. Then grant them the extension's roles as needed. From PUBLIC, revoke only the "
+		"relations config_item, configuration, position_ring and progress.",
+		.keeps_rank = true
+	},
 };
 
 typedef struct SharedProblems

@@ -33,6 +33,7 @@
 #include "replica/health/config_check.h"
 #include "replica/health/config_meaning.h"
 #include "replica/health/findings.h"
+#include "replica/health/stray_privileges.h"
 
 #define STEP_TIMEOUT_MS 2000
 
@@ -369,6 +370,7 @@ config_check_run(void)
 	if (loaded_at == PgReloadTime)
 		try_step(publish_digest);
 	try_step(config_check_packages);
+	try_step(stray_privileges_find);
 	try_step(archive_check_run);
 	return DIGEST_INTERVAL_MS;
 }

@@ -27,6 +27,7 @@
 #include "replica/health/config_check.h"
 #include "replica/health/findings.h"
 #include "replica/health/index_problems.h"
+#include "replica/health/stray_privileges.h"
 #include "replica/verify/check_worker.h"
 #include "tables/index_builder.h"
 #include "tables/index_notes.h"
@@ -100,6 +101,7 @@ look(void)
 	is_complete &= succeeds(worker_try(publish_quarantine, STEP_TIMEOUT_MS));
 	is_complete &= succeeds(worker_try_in_transaction(look_at_indexes, STEP_TIMEOUT_MS));
 	is_complete &= succeeds(worker_try_in_transaction(config_check_packages, STEP_TIMEOUT_MS));
+	is_complete &= succeeds(worker_try_in_transaction(stray_privileges_find, STEP_TIMEOUT_MS));
 	visit.has_findings = is_complete || finding_get(FINDING_STATE_DAMAGE)[0] != '\0';
 	for (int finding = 0; finding < FINDING_COUNT; finding++)
 	{

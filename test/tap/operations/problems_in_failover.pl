@@ -169,10 +169,10 @@ my @problems = (
 
 # These do not count in a failover; settings_compared.pl, instance_background_tasks.pl, periodic_comparison.pl and local_work.pl test them.
 # consensus/stalled_leader.pl tests cannot_commit.  A tablespace has a kind of its own, with the name cannot_write.
-# The tests of marked tables, log retention, heal and restore have the last eight.
+# The tests of marked tables, log retention, heal, restore and privileges have the last nine.
 my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows
 	|copy_differs|local_object_blocks|table_set_aside|retention_half_used|lost_state|needs_clone|clone_refused
-	|not_archiving)$/x }
+	|not_archiving|stray_privileges)$/x }
   slurp_file("$ENV{TESTDIR}/src/ipc/status/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
