@@ -158,7 +158,8 @@ refuse_write_during_rejoin(void)
 				 errmsg("this server is rejoining a cluster: the transaction was not committed"),
 				 errdetail("The cluster's data is about to replace what the transaction has changed."),
 				 errhint("Connect to a member. If quorum.rejoin_cluster() has failed, call it again, "
-						 "or abandon the rejoin with quorum.release_server().")));
+						 "or abandon the rejoin with quorum.release_server(). To drop a local object "
+						 "that blocks the rejoin, first set quorum.ddl to \"local\".")));
 }
 
 /* The catalogs and the extension's views stay readable, so that the rejoin can be watched. */
