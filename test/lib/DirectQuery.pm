@@ -70,7 +70,8 @@ sub row_text
 sub start_session
 {
 	my ($node, $dbname) = @_;
-	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or return;
+	my $directory = $node->isa('Machine') ? $node->{home} : $node->host;
+	my $socket = IO::Socket::UNIX->new(Peer => "$directory/.s.PGSQL." . $node->port) or return;
 	my %parameters = (user => $ENV{PGUSER} // scalar(getpwuid($<)), database => $dbname, application_name => $ENV{PGAPPNAME} // 'psql');
 	$parameters{options} = $ENV{PGOPTIONS} if defined $ENV{PGOPTIONS};
 	my $body = join("\0", %parameters) . "\0\0";

@@ -51,6 +51,16 @@ sub outlast_retention
 	my ($machine, $writer, @others) = @_;
 	$writer->sql('CREATE TABLE ballast (v text)');
 	Lifecycle::stop($machine) if $machine->postmaster;
+	compact_log($writer, @others);
+	$writer->sql('DROP TABLE ballast');
+	$machine->start;
+	return;
+}
+
+# Writes to the replicated table "ballast" until these machines no longer have the next entry of the log.
+sub compact_log
+{
+	my ($writer, @others) = @_;
 	my $needed = $writer->sql('SELECT chosen_index + 1 FROM quorum.status');
 	configure($_, %SHORT_RETENTION) foreach $writer, @others;
 
@@ -64,9 +74,7 @@ sub outlast_retention
 			  . ' FROM generate_series(1, 40); TRUNCATE ballast');
 		return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $needed } $writer, @others;
 	}, 120);
-	$writer->sql('DROP TABLE ballast');
 	configure($_, map { $_ => undef } keys %SHORT_RETENTION) foreach $writer, @others;
-	$machine->start;
 	return;
 }
 

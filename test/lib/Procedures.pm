@@ -5,8 +5,8 @@ Procedures - the tasks of docs/RUNBOOK.md and docs/BACKUP.md, as steps that can 
 
 =head1 SYNOPSIS
 
-  my @steps = Procedures::draw($seed, 20);     # such as 'tls:n2', 'rebuild:n1:kill=4' and 'rotate:n3:twice'
-  Procedures::run($cluster, $_) foreach @steps;
+  RandomSteps::test(procedures => Procedures::table(), run => \&Procedures::run,
+      fixed => 'tls:n2 rebuild:n1:kill=4 rotate:n3:twice', ...);
 
 =head1 DESCRIPTION
 
@@ -24,13 +24,10 @@ package Procedures;
 use strict;
 use warnings;
 
-use Carp qw(croak);
-use Digest::SHA qw(sha256);
 use File::Path qw(remove_tree);
 use Healing;
 use KnownFaults;
 use Lifecycle;
-use List::Util qw(reduce);
 use Machine;
 use OperatedCluster;
 use PostgreSQL::Test::Utils;
@@ -64,38 +61,14 @@ my %procedures = (
 
 # ---- steps
 
-sub _number { my (@key) = @_; return unpack('N', sha256("@key")); }
-
-# Each choice is a hash of the seed and the position, and the procedure with the highest hash wins.  So a new procedure
-# changes only the steps that it wins, and a longer run begins with the steps of a shorter one.
-sub _draw_step
-{
-	my (@key) = @_;
-	my $name = reduce { _number(@key, $a) > _number(@key, $b) ? $a : $b } sort keys %procedures;
-	my $step = "$name:n" . (1 + _number(@key, 'machine') % 3);
-	my $lines = $procedures{$name}{lines} or return $step;
-	my @variants = (':kill=' . (1 + _number(@key, 'line') % $lines)) x 2;
-	return $step . (@variants, ':twice', ('') x 3)[ _number(@key, 'variant') % 6 ];
-}
-
-sub draw { my ($seed, $count) = @_; return map { _draw_step($seed, $_) } 1 .. $count; }
-
-sub parse
-{
-	my ($step) = @_;
-	my ($name, $machine, $lines, $twice) = $step =~ /\A([a-z-]+):(n[123])(?::kill=([1-9]\d*)|:(twice))?\z/;
-	croak("\"$step\" is not PROCEDURE:MACHINE[:kill=N|:twice]; the procedures are " . join(', ', sort keys %procedures))
-	  unless $name && $procedures{$name};
-	return ($procedures{$name}, $machine, $lines, $twice);
-}
+sub table { return \%procedures; }
 
 sub run
 {
 	my ($cluster, $step) = @_;
-	my ($procedure, $name, @variant) = parse($step);
-	my $machine = $cluster->machine($name);
+	my $procedure = $step->{procedure};
+	my $machine = $cluster->machine($step->{machine});
 	($machine) = $cluster->data_nodes if $procedure->{needs_data} && $cluster->is_witness($machine);
-	local @$cluster{qw(kill_after twice)} = @variant;
 	$cluster->start_client($machine);
 	$cluster->wait_for_write;
 	$procedure->{run}->($cluster, $machine);

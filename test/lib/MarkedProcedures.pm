@@ -1,0 +1,463 @@
+
+=head1 NAME
+
+MarkedProcedures - the tasks of docs/MARKED-TABLES.md, as steps that can follow each other in any order
+
+=head1 SYNOPSIS
+
+  RandomSteps::test(procedures => MarkedProcedures::table(), run => \&MarkedProcedures::run,
+      fixed => 'dump:n1:retype rejoin:n2:drop-column:kill=3', ...);
+
+=head1 DESCRIPTION
+
+A step names a procedure, the machine that it works on, and a MarkedChange that the next machine commits meanwhile.
+Every procedure begins and ends with three healthy voters of an IndependentCluster.
+
+The operator also tries the commands that are meant for replicas, but never passes an option that names the loss of
+local data.  Such a command may be refused or succeed: the cluster's checks judge what it leaves.
+
+With C<kill=3>, the command that repairs the node is interrupted and run again: quorumctl after three lines of output,
+and an SQL call after three times 100 ms.  With C<twice>, it is repeated.
+
+=cut
+
+package MarkedProcedures;
+
+use strict;
+use warnings;
+
+use File::Path qw(remove_tree);
+use Healing;
+use IPC::Run;
+use Lifecycle;
+use Machine;
+use MarkedChange;
+use OperatedCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my ($REFUSED, $DEGRADED) = (3, 6);    # exit codes of quorumctl
+my ($ALL, $HARMLESS) = (MarkedChange::all(), MarkedChange::harmless());
+
+# goes_back: the machine's local data returns to a backup, so the client writes elsewhere.
+my %procedures = (
+	'migrate' => { run => \&migrate, changes => $ALL },
+	'switchover' => { run => \&switch_over, changes => $ALL },
+	'swap' => { run => \&swap_names },
+	'foreign-key' => { run => \&add_foreign_key },
+	'dump' => { run => \&migrate_beside_dump, changes => $HARMLESS },
+	'restore-own' => { run => \&restore_own_schema, changes => $HARMLESS, goes_back => 1 },
+	'restore-all' => { run => \&restore_database, changes => $HARMLESS, goes_back => 1 },
+	'restore-rows' => { run => \&restore_marked_rows },
+	'crash' => { run => \&crash, changes => $ALL },
+	'repair' => { run => \&repair_table, changes => $HARMLESS },
+	'resync' => { run => \&resync, changes => $ALL, lines => 1 },
+	'heal' => { run => \&heal, changes => $ALL },
+	'rejoin' => { run => \&remove_and_rejoin, changes => $ALL, lines => 8 },
+	'rebuild' => { run => \&rebuild, changes => $ALL, lines => 8 },
+	'rollback' => { run => \&roll_back_disk, changes => $ALL, lines => 8, goes_back => 1 },
+	'replace' => { run => \&replace, changes => $ALL, goes_back => 1 },
+	'leave' => { run => \&leave_and_return },
+	'recover' => { run => \&recover, changes => $ALL, lines => 8 });
+
+sub table { return \%procedures; }
+
+sub run
+{
+	my ($cluster, $step) = @_;
+	my $machine = $cluster->machine($step->{machine});
+	my $caller = $cluster->machine({ n1 => 'n2', n2 => 'n3', n3 => 'n1' }->{ $machine->name });
+	$cluster->start_client($step->{procedure}{goes_back} ? $caller : $cluster->{clients_server} // $machine);
+	my $change = MarkedChange->prepare($cluster, $step->{change} // 'rows', $caller, $machine);
+	$step->{procedure}{run}->($cluster, $machine, $change);
+	_wait_until_applied($cluster, $machine, $change);
+	return $change->finish;
+}
+
+# ---- waiting for a node that may be waiting for its operator
+
+sub _is_blocked
+{
+	my ($cluster, $machine, $change) = @_;
+	return $change->is_in_conflict && $cluster->look($machine, qq{SELECT count(*) > 0 FROM quorum.problems
+		WHERE node_name = '$machine->{name}' AND problem IN ('local_object_blocks', 'copy_differs')}) eq 't';
+}
+
+# With $stays_blocked, it is enough that the node reports the conflict.
+sub _wait_until_applied
+{
+	my ($cluster, $machine, $change, $stays_blocked) = @_;
+	my $index = $cluster->execute($change->{caller}, 'SELECT chosen_index FROM quorum.status', repeated => 1);
+	return OperatedCluster::await("$machine->{name} to apply the log", sub {
+		my $status = $cluster->look($machine, "SELECT applied_index >= $index, role, last_error, resync_status FROM quorum.status");
+		return if $status =~ /^t\|/;
+		return $status unless _is_blocked($cluster, $machine, $change);
+		return if $stays_blocked;
+		$change->make_way;
+		return $status;
+	});
+}
+
+# Runs a command that must succeed, at the latest after the operator has dropped what it reports as an obstacle.
+sub _attend
+{
+	my ($cluster, $machine, $change, @command) = @_;
+	my $may_fail = $change->is_in_conflict && $machine == $change->{neighbor};
+	my $output = '';
+	my $process = do { local %ENV = $machine->environment; IPC::Run::start(\@command, '<', '/dev/null', '>&', \$output) };
+	my $has_ended = eval {
+		OperatedCluster::await("the end of @command", sub {
+			return unless $process->pumpable;
+			$process->pump_nb;
+			$change->make_way if _is_blocked($cluster, $machine, $change);
+			return $output . $cluster->look($machine, 'SELECT role, last_error FROM quorum.status');
+		});
+	};
+	my $error = $@;
+	$process->signal('KILL') unless $has_ended;
+	$process->finish;
+	my $status = $?;
+	print "### $machine->{name}: @command\n$output";
+	die $error unless $has_ended;
+	return if $status == 0 || $may_fail && $status >> 8 == $DEGRADED;
+	die "@command fails:\n$output" unless $may_fail && $output =~ /trial\.|coupon|voucher/;
+	$change->make_way;
+	return _attend($cluster, $machine, $change, @command) unless $command[-1] =~ /^SELECT/ && $output =~ /has joined/;
+
+	# Unlike the other commands, quorum.join_cluster() cannot be repeated.  It has left a learner.
+	_wait_until_applied($cluster, $machine, $change);
+	return OperatedCluster::await('the promotion', sub {
+		my $result = $cluster->query($machine, "SELECT quorum.promote_nodes('$machine->{name}')");
+		return $result->{ok} ? () : $result->{stderr};
+	});
+}
+
+sub _quorumctl { my (@arguments) = @_; return ($Machine::tool, OperatedCluster::command_line(@arguments)); }
+
+# ---- migrations
+
+sub migrate { my ($cluster, $machine, $change) = @_; return $change->commit_beside_neighbor; }
+
+sub switch_over
+{
+	my ($cluster, $machine, $change) = @_;
+	$cluster->ctl($machine, [ 'switchover', $machine->name ]);
+	return $change->commit_beside_neighbor;
+}
+
+# If this commits, the other servers must have the new table too.
+sub swap_names
+{
+	my ($cluster, $machine) = @_;
+	my $result = $cluster->attempt($machine, 'SET ROLE shop; CREATE TABLE fresh (LIKE admin INCLUDING ALL);
+		ALTER TABLE admin RENAME TO former_admin; ALTER TABLE fresh RENAME TO admin');
+	note($result->{stderr});
+	$cluster->accept_shared($machine) if $result->{ok};
+	return;
+}
+
+# The slow CHECK stands for a large table: the statement outlasts quorum.lock_grace_period.
+sub add_foreign_key
+{
+	my ($cluster, $machine, $change) = @_;
+	$cluster->start_client($change->{caller});
+	$cluster->change_own($machine, 'CREATE TABLE own.refund AS SELECT min(id) AS id FROM ledger');
+	my $result = $cluster->query($machine, q{SET ROLE shop;
+		ALTER TABLE own.refund ADD CONSTRAINT paid FOREIGN KEY (id) REFERENCES ledger,
+			ADD CONSTRAINT slow CHECK (pg_sleep(2)::text = '')});
+	die "a local foreign key cannot be added beside remote writes:\n$result->{stderr}\n" unless $result->{ok};
+	$cluster->execute($machine, 'ALTER TABLE own.refund DROP CONSTRAINT paid, DROP CONSTRAINT slow');
+	return $cluster->change_own($machine, 'DROP TABLE own.refund');
+}
+
+# ---- dumps
+
+sub _login { my ($machine) = @_; return ('-h', $machine->{home}, '-p', $machine->port); }
+
+sub _dump
+{
+	my ($machine, @options) = @_;
+	return $machine->run_or_die('pg_dump', _login($machine), qw(-d app --no-sync -Fc -f), "$machine->{home}/dump", @options);
+}
+
+sub _restore
+{
+	my ($machine, @options) = @_;
+	my $result = $machine->run('pg_restore', _login($machine), qw(-d app), @options, "$machine->{home}/dump");
+	print "### $machine->{name}: pg_restore @options\n$result->{err}";
+	return $result;
+}
+
+# pg_dump has its locks when it prints the first line.  The table "archive" then fills the pipe, so the dump lasts
+# until the rest is read.
+sub migrate_beside_dump
+{
+	my ($cluster, $machine, $change) = @_;
+	$cluster->execute($machine, q{CREATE TABLE own.archive AS SELECT repeat('x', 2000000)});
+	open(my $dump, '-|', 'pg_dump', _login($machine), qw(-d app)) or die "pg_dump: $!\n";
+	readline($dump);
+	my $result = $cluster->attempt($change->{caller}, "SET ROLE shop; SET lock_timeout = '2s'; $change->{sql}");
+	1 while readline($dump);
+	close($dump) or die "another server's migration has ended pg_dump on $machine->{name}\n";
+	$cluster->execute($machine, 'DROP TABLE own.archive');
+	return $cluster->accept_shared($change->{caller}) if $result->{ok};
+	is($result->{sqlstate}, '55P03', 'the migration waits for the dump until its lock_timeout') or diag($result->{stderr});
+	return $change->commit;
+}
+
+sub _restore_yesterdays_dump
+{
+	my ($cluster, $machine, $change, @options) = @_;
+	my $state = $cluster->own_state($machine);
+	_dump($machine);
+	$change->commit;
+	$cluster->work($cluster->machines);
+	$cluster->change_own($machine, 'DELETE FROM own.invoice');
+	$cluster->expect_own($machine, $state);
+	return _restore($machine, '--clean', @options);
+}
+
+sub restore_own_schema
+{
+	my (@arguments) = @_;
+	my $result = _restore_yesterdays_dump(@arguments, qw(--schema own --single-transaction));
+	return is($result->{status}, 0, 'a restore of local tables succeeds') || diag($result->{err});
+}
+
+# pg_restore continues after the errors for the marked tables.
+sub restore_database { my (@arguments) = @_; return _restore_yesterdays_dump(@arguments); }
+
+# Old rows return to a marked table only after it has been emptied.
+sub restore_marked_rows
+{
+	my ($cluster, $machine, $change) = @_;
+	my $rows = $cluster->execute($machine, 'TABLE admin');
+	_dump($machine, qw(--data-only --table admin));
+	$change->commit;
+	_restore($machine);
+	$cluster->require_shared($change->{caller});
+	$cluster->change_shared($machine, 'TRUNCATE admin');
+	is(_restore($machine)->{status}, 0, 'a restore into an empty marked table succeeds');
+	is($cluster->execute($change->{caller}, 'TABLE admin'), $rows, 'and reaches the other servers');
+	return $cluster->accept_shared($machine);
+}
+
+# ---- repairs of a member
+
+# The other servers go on without the machine.
+sub _miss
+{
+	my ($cluster, $machine, $change) = @_;
+	$cluster->leader;
+	$change->commit;
+	return $cluster->work($change->{caller});
+}
+
+sub crash
+{
+	my ($cluster, $machine, $change) = @_;
+	$machine->kill9;
+	_miss($cluster, $machine, $change);
+	return $machine->start;
+}
+
+sub _damage_plan
+{
+	my ($machine) = @_;
+	my ($file, $checksums) = split(/\|/, $machine->sql(q{SELECT pg_relation_filepath('plan'), current_setting('data_checksums')}));
+	Lifecycle::stop($machine);
+	$machine->run_or_die(qw(pg_checksums --disable --no-sync), $machine->{data}) if $checksums eq 'on';
+	return $machine->run_or_die($^X, '-pi', '-e', 's/basic plan/wrong plan/g', "$machine->{data}/$file");
+}
+
+sub repair_table
+{
+	my ($cluster, $machine, $change) = @_;
+	_damage_plan($machine);
+	_miss($cluster, $machine, $change);
+	$machine->start;
+	_wait_until_applied($cluster, $machine, $change);
+	OperatedCluster::await('the quarantine', sub {
+		$cluster->execute($change->{caller}, q{SELECT quorum.verify('plan')});
+		return grep { $_ ne 'quarantined' } $cluster->look($machine, q{SELECT state FROM quorum.tables WHERE table_name = 'plan'});
+	});
+	return $cluster->execute($machine, q{SELECT quorum.repair('plan')});
+}
+
+# If the change has stopped the node, the operator tries a resync before dropping anything.
+sub resync
+{
+	my ($cluster, $machine, $change) = @_;
+	_damage_plan($machine);
+	_miss($cluster, $machine, $change);
+	$machine->start;
+	_wait_until_applied($cluster, $machine, $change, 'stays blocked');
+	if ($change->is_in_conflict)
+	{
+		my ($status, $output) = $cluster->try_ctl($machine, [ 'resync', $machine->name ]);
+		return if $status == 0;
+		like($output, qr/trial\.|coupon|voucher/, 'a resync that fails names the obstacle');
+		$change->make_way;
+		_wait_until_applied($cluster, $machine, $change);
+	}
+	return $cluster->ctl($machine, [ 'resync', $machine->name ]);
+}
+
+# A command that would replace a replica's data.  Returns whether it has succeeded.
+sub _try_as_replica
+{
+	my ($cluster, $machine, @command) = @_;
+	local @$cluster{qw(kill_after twice)} = ();
+	my $status = $cluster->ctl($machine, \@command, $REFUSED, $DEGRADED);
+	$machine->start unless $machine->postmaster;
+	$cluster->require_own($machine);
+	return $status == 0;
+}
+
+# The node is away for longer than the log is kept, on a machine with a timer for "heal".
+sub heal
+{
+	my ($cluster, $machine, $change) = @_;
+	Healing::configure($machine, 'quorum.resync_by_clone' => 'on');
+	Lifecycle::stop($machine);
+	_miss($cluster, $machine, $change);
+	my $leader = $cluster->leader;
+	$cluster->execute($leader, q{CREATE TABLE ballast (v text, id serial PRIMARY KEY); SELECT quorum.replicate('ballast')});
+	Healing::compact_log($leader, grep { $_ != $leader } $cluster->others($machine));
+	$cluster->execute($leader, 'DROP TABLE ballast CASCADE');
+	$machine->start;
+	return _try_as_replica($cluster, $machine, 'heal');
+}
+
+# ---- repairs that make a new member
+
+sub _rejoin
+{
+	my ($cluster, $machine, $change) = @_;
+	my $call = 'CALL quorum.rejoin_cluster(' . $cluster->join_arguments($machine) . ')';
+	if ($cluster->{kill_after})
+	{
+		my $timeout_ms = 100 * $cluster->{kill_after};
+		my $result = $machine->run($machine->psql("SET statement_timeout = $timeout_ms"), '-c', $call);
+		note("the first call: $result->{err}");
+	}
+	_attend($cluster, $machine, $change, $machine->psql($call)) foreach 1 .. ($cluster->{twice} ? 2 : 1);
+	return;
+}
+
+sub _remove
+{
+	my ($cluster, $machine, $member) = @_;
+	$cluster->leader;
+	return $cluster->execute($member, "SELECT quorum.remove_node('$machine->{name}')") if $cluster->{form} eq 'sql';
+	local @$cluster{qw(kill_after twice)} = ();
+	return $cluster->ctl($member, [ 'remove', $machine->name ]);
+}
+
+# $overwrites: the server's copies of the marked tables are no longer known as such.
+sub _join
+{
+	my ($cluster, $machine, $change, $overwrites) = @_;
+	return _attend($cluster, $machine, $change, $cluster->{form} eq 'sql'
+		? $machine->psql('SELECT quorum.join_cluster(' . $cluster->join_arguments($machine) . ($overwrites ? ', keep_rows => true)' : ')'))
+		: _quorumctl($machine, $cluster->join_command($machine), '--logical', $overwrites ? '--overwrite' : ()));
+}
+
+sub remove_and_rejoin
+{
+	my ($cluster, $machine, $change) = @_;
+	_remove($cluster, $machine, $change->{caller});
+	_miss($cluster, $machine, $change);
+	return _rejoin($cluster, $machine, $change);
+}
+
+# The journal is lost.  The first attempt finds the server stopped, and the second running.
+sub rebuild
+{
+	my ($cluster, $machine, $change) = @_;
+	Lifecycle::stop($machine);
+	my ($largest) = sort { -s $b <=> -s $a } glob("$machine->{data}/pg_quorum/pgsql_tmp_journal/*");
+	unlink($largest) or die "$largest: $!\n";
+	_miss($cluster, $machine, $change);
+	foreach (1 .. 2)
+	{
+		return if _try_as_replica($cluster, $machine, $cluster->join_command($machine), '--rebuild');
+	}
+	return _rejoin($cluster, $machine, $change);
+}
+
+# The machine works on after the backup, and is then lost.
+sub _return_to_backup
+{
+	my ($cluster, $machine, $change, $backup) = @_;
+	my $state = $cluster->own_state($machine);
+	$cluster->work($machine);
+	$cluster->accept_shared($change->{caller});
+	$machine->kill9;
+	remove_tree($machine->{data});
+	rename($backup, $machine->{data}) or die "$backup: $!\n";
+	$cluster->expect_own($machine, $state);
+	_miss($cluster, $machine, $change);
+	return $machine->start;
+}
+
+sub roll_back_disk
+{
+	my ($cluster, $machine, $change) = @_;
+	my $snapshot = "$machine->{home}/snapshot";
+	Healing::configure($machine, 'quorum.resync_by_clone' => 'on');
+	Lifecycle::stop($machine);
+	$machine->run_or_die('cp', '-a', $machine->{data}, $snapshot);
+	$machine->start;
+	_return_to_backup($cluster, $machine, $change, $snapshot);
+	OperatedCluster::await('the refusal of the old disk',
+		sub { grep { !/lost durable state/ } $cluster->look($machine, 'SELECT last_error FROM quorum.status') });
+	_try_as_replica($cluster, $machine, 'heal');
+	return _rejoin($cluster, $machine, $change);
+}
+
+sub replace
+{
+	my ($cluster, $machine, $change) = @_;
+	my $backup = "$machine->{home}/backup";
+	$machine->run_or_die(qw(pg_basebackup --no-sync --no-manifest --checkpoint=fast -D), $backup, _login($machine));
+	_return_to_backup($cluster, $machine, $change, $backup);
+	_remove($cluster, $machine, $change->{caller});
+	return if _try_as_replica($cluster, $machine, $cluster->join_command($machine));
+	return _join($cluster, $machine, $change);
+}
+
+# The client moves first, because the tables of a server that has left are no longer shared.
+sub leave_and_return
+{
+	my ($cluster, $machine, $change) = @_;
+	$cluster->start_client($change->{caller});
+	_attend($cluster, $machine, $change, $cluster->{form} eq 'sql'
+		? $machine->psql('SELECT quorum.leave_cluster()') : _quorumctl($machine, qw(leave --writable --restart)));
+	$cluster->require_own($machine);
+	_miss($cluster, $machine, $change);
+	_join($cluster, $machine, $change, 'overwrites');
+	return $cluster->allow_marking($machine);
+}
+
+# The machine and another are lost, and return after the recovery.  The client is on the survivor, so all of its
+# acknowledged rows must stay.
+sub recover
+{
+	my ($cluster, $machine, $change) = @_;
+	my $survivor = $change->{caller};
+	my @lost = $cluster->others($survivor);
+	$cluster->start_client($survivor);
+	$_->kill9 foreach @lost;
+	OperatedCluster::await('the loss of the quorum',
+		sub { grep { $_ ne 'f' } $cluster->look($survivor, 'SELECT has_quorum FROM quorum.status') });
+	$cluster->ctl($survivor, [qw(recover --accept-data-loss)]);
+	_miss($cluster, $machine, $change);
+	foreach my $each (@lost)
+	{
+		_try_as_replica($cluster, $each, qw(recover --accept-data-loss --rebuild)) or _rejoin($cluster, $each, $change);
+	}
+	return;
+}
+
+1;
