@@ -179,12 +179,6 @@ late_barrier_inform_workers(const QueryDesc *query)
 		IsolationUsesXactSnapshot() ? transaction_is_covered() : snapshot_is_covered(query->snapshot);
 }
 
-static bool
-can_be_renewed(const QueryDesc *query)
-{
-	return !IsolationUsesXactSnapshot() && !IsInParallelMode() && snapshot_is_unused(query->snapshot);
-}
-
 static void
 renew_after_wait(QueryDesc *query)
 {
@@ -197,6 +191,7 @@ void
 late_barrier_query(QueryDesc *query)
 {
 	const PlannedStmt *plan = query->plannedstmt;
+	bool		can_be_renewed = !IsolationUsesXactSnapshot() && !IsInParallelMode() && snapshot_is_unused(query->snapshot);
 
 	if (snapshot_is_covered(query->snapshot) || lock_yield_ended_wait() ||
 		(IsParallelWorker() && covered_leaders[MyProc->lockGroupLeader - ProcGlobal->allProcs]))
@@ -207,7 +202,7 @@ late_barrier_query(QueryDesc *query)
 		 * This is the last chance to renew the snapshot for the STABLE functions that it calls.  A
 		 * plain INSERT waits too, because its caller may catch a unique violation.
 		 */
-		if (can_be_renewed(query) && (plan_inserts_replicated_rows(plan) || plan_shares_snapshot(plan)) &&
+		if (can_be_renewed && (plan_inserts_replicated_rows(plan) || plan_shares_snapshot(plan)) &&
 			late_barrier_try())
 			renew_after_wait(query);
 		return;
@@ -223,7 +218,7 @@ late_barrier_query(QueryDesc *query)
 			return;
 		report_no_linearizable_read();
 	}
-	if (can_be_renewed(query))
+	if (can_be_renewed)
 	{
 		renew_after_wait(query);
 		return;

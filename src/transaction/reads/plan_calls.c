@@ -93,9 +93,8 @@ function_call_kinds(Oid function)
 		kinds |= CALL_SHARES_SNAPSHOT;
 
 	/* Our own must answer on a lagging node, except for the services in PL/pgSQL. */
-	if (kinds != 0 && (is_compiled || form->prolang == SQLlanguageId) &&
-		form->pronamespace == get_namespace_oid("quorum", true))
-		kinds = 0;
+	if (kinds != 0 && form->pronamespace == get_namespace_oid("quorum", true))
+		kinds = is_compiled || form->prolang == SQLlanguageId ? 0 : kinds | CALL_SERVICE;
 	if (form->prokind == PROKIND_AGGREGATE)
 		kinds = aggregate_kinds(function);
 	ReleaseSysCache(tuple);

@@ -15,6 +15,7 @@
 #define CALL_SHARES_SNAPSHOT 0x01	/* may run queries under its caller's snapshot, or export it */
 #define CALL_RUNS_SQL		 0x02	/* is written in SQL or a procedural language */
 #define CALL_LARGE_OBJECT	 0x04	/* looks up a large object */
+#define CALL_SERVICE		 0x08	/* is one of ours in PL/pgSQL, which read replicated tables */
 
 extern uint32 function_call_kinds(Oid function);
 

@@ -193,13 +193,6 @@ first_statement_barrier(QueryDesc *query, bool needs_wait)
 	first_snapshot_settle();
 }
 
-static void
-wait_before_snapshot(void)
-{
-	if (!statement_wait_for_quorum(READ_ACKNOWLEDGED))
-		report_no_linearizable_read();
-}
-
 /* Like the check of a foreign key: it acts on the newest version of each row, whatever its snapshot shows. */
 static bool
 only_locks_rows_of_one_table(const PlannedStmt *plan)
@@ -254,17 +247,16 @@ query_barrier(QueryDesc *query, bool is_required)
 	snapshot_mark_covered(query->snapshot);
 }
 
+/* For a utility statement, or a call on the fast path. */
 static void
-utility_barrier(void)
+utility_barrier(bool owns_snapshot)
 {
 	if (IsolationUsesXactSnapshot())
-	{
 		transaction_check_snapshot(GetTransactionSnapshot());
-		return;
-	}
-	wait_before_snapshot();
-	if (portal_snapshot_is_active())
-		renew_portal_snapshot();
+	else if (!statement_wait_for_quorum(READ_ACKNOWLEDGED))
+		report_no_linearizable_read();
+	else if (owns_snapshot)
+		renew_call_snapshot();
 }
 
 /* SET TRANSACTION SNAPSHOT */
@@ -359,8 +351,9 @@ statement_barrier(QueryDesc *query)
 	return waits;
 }
 
-pg_attribute_hot static void
-run_nested(QueryCall *call)
+/* Runs the remaining steps so that their queries are part of this one.  Also ends barrier_start(). */
+pg_attribute_hot void
+barrier_finish(QueryCall *call)
 {
 	nesting_level++;
 	PG_TRY();
@@ -464,7 +457,7 @@ barrier_start(QueryCall *call)
 	snapshot_mark_used(call->query->snapshot);
 	if (nesting_level == 0)
 		lock_yield_note_statement();
-	run_nested(call);			/* functions that prune partitions are part of this query */
+	barrier_finish(call);		/* functions that prune partitions are part of this query */
 }
 
 pg_attribute_hot void
@@ -495,12 +488,6 @@ barrier_run(QueryCall *call)
 	}
 	PG_END_TRY();
 	nesting_level--;
-}
-
-void
-barrier_finish(QueryCall *call)
-{
-	run_nested(call);
 }
 
 /* What barrier_start() does for the query that older servers run instead. */
@@ -572,7 +559,7 @@ barrier_utility(UtilityCall *call)
 		first_statement_barrier(NULL, first_statement_waits(NULL));
 	if (may_wait && utility_needs_read_barrier(statement))
 	{
-		utility_barrier();
+		utility_barrier(portal_snapshot_is_active());
 		if (replan_is_needed())
 			replan_utility(call);
 	}
@@ -595,21 +582,6 @@ barrier_utility(UtilityCall *call)
 	}
 }
 
-static void
-large_object_barrier(void)
-{
-	if (quorum_read_consistency != READ_LINEARIZABLE || IsParallelWorker() || RecoveryInProgress() ||
-		!database_capture_is_complete())
-		return;
-	if (IsolationUsesXactSnapshot())
-		transaction_check_snapshot(GetTransactionSnapshot());
-	else if (GetActiveSnapshot()->regd_count == 0)	/* else a query within the call has it */
-	{
-		wait_before_snapshot();
-		renew_call_snapshot();
-	}
-}
-
 /* The fast path of the protocol (PQfn, large objects) calls a function without a portal and without a statement, under a snapshot of its own. */
 pg_attribute_hot static void
 note_fast_path(Oid function)
@@ -622,8 +594,13 @@ note_fast_path(Oid function)
 	note_code_before_statement();
 	if (first_snapshot_is_open())
 		first_statement_barrier(NULL, first_statement_waits(NULL));
-	if (large_objects_function_looks_up(function))
-		large_object_barrier();
+	if (large_objects_function_looks_up(function) && reads_are_linearizable() && !IsParallelWorker() &&
+		database_capture_is_complete())
+	{
+		if (!serves_request())
+			statement_forget_wait();	/* a worker's last wait may be long ago */
+		utility_barrier(GetActiveSnapshot()->regd_count == 0);	/* else a query within the call has it */
+	}
 }
 
 /* ---- functions that are called outside a plan ---- */

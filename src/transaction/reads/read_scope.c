@@ -28,7 +28,6 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "commands/extension.h"
-#include "commands/proclang.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/plannodes.h"
@@ -44,6 +43,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat_query.h"
 #include "transaction/reads/plan_calls.h"
 #include "transaction/reads/read_barrier.h"
@@ -80,146 +80,62 @@ barrier_is_deferred(void)
 /* ---- functions ---- */
 
 /* Plans know the functions that they call by the hash value in the system cache alone. */
-typedef struct TrustedFunctions
-{
-	bool		is_valid;
-	int			count;
-	int			capacity;
-	uint32	   *hashes;
-	List	   *services;		/* the hash values of those that is_service(), as OIDs */
-} TrustedFunctions;
-
-static TrustedFunctions trusted;
+static List *trusted_hashes = NIL;
+static uint64 function_changes = 1;
+static uint64 trusted_as_of = 0;
 
 static void
 note_function_change(Datum argument, int cache_id, uint32 hash)
 {
-	trusted.is_valid = false;
+	function_changes++;
 }
 
-static void
-trust(Oid function)
+static List *
+add_hash(List *hashes, Oid function)
 {
-	if (trusted.count == trusted.capacity)
-	{
-		int			capacity = Max(64, trusted.capacity * 2);
-
-		if (trusted.hashes == NULL)
-			trusted.hashes = MemoryContextAlloc(CacheMemoryContext, capacity * sizeof(uint32));
-		else
-			trusted.hashes = repalloc(trusted.hashes, capacity * sizeof(uint32));
-		trusted.capacity = capacity;
-	}
-	trusted.hashes[trusted.count++] = GetSysCacheHashValue1(PROCOID, ObjectIdGetDatum(function));
+	return lappend_oid(hashes, GetSysCacheHashValue1(PROCOID, ObjectIdGetDatum(function)));
 }
 
-/* Of the coordination services: those in PL/pgSQL read replicated tables as a user's function does.  Those in C wait by themselves. */
-static bool
-is_service(Oid function)
-{
-	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-	Oid			language = HeapTupleIsValid(tuple) ? ((Form_pg_proc) GETSTRUCT(tuple))->prolang : InvalidOid;
-
-	if (HeapTupleIsValid(tuple))
-		ReleaseSysCache(tuple);
-	return OidIsValid(language) && language == get_language_oid("plpgsql", true);
-}
-
-static void
-note_service(Oid function)
-{
-	uint32		hash = GetSysCacheHashValue1(PROCOID, ObjectIdGetDatum(function));
-	MemoryContext context = MemoryContextSwitchTo(CacheMemoryContext);
-
-	trusted.services = lappend_oid(trusted.services, hash);
-	MemoryContextSwitchTo(context);
-}
-
-static void
-trust_functions_of_extension(Oid extension)
-{
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(ExtensionRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(extension));
-	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
-
-		if (form->classid != ProcedureRelationId || form->deptype != DEPENDENCY_EXTENSION)
-			continue;
-		if (is_service(form->objid))
-			note_service(form->objid);
-		else
-			trust(form->objid);
-	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-}
-
-/* Those of the information schema: initdb makes them, but they are not pinned as the others of the server are. */
-static void
-trust_functions_of_server(void)
-{
-	Relation	catalog = table_open(ProcedureRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&keys[0], Anum_pg_proc_oid, BTGreaterEqualStrategyNumber, F_OIDGE, ObjectIdGetDatum(FirstUnpinnedObjectId));
-	ScanKeyInit(&keys[1], Anum_pg_proc_oid, BTLessStrategyNumber, F_OIDLT, ObjectIdGetDatum(FirstNormalObjectId));
-	scan = systable_beginscan(catalog, ProcedureOidIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		trust(((Form_pg_proc) GETSTRUCT(tuple))->oid);
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-}
-
+/* Those of this extension, and of the information schema, which are not pinned like other built-in ones. */
 static void
 load_trusted_functions(void)
 {
-	static bool registered = false;
+	static bool is_registered = false;
+	uint64		changes = function_changes;
+	List	   *hashes = NIL;
+	ScanKeyData keys[2];
+	ListCell   *cell;
+	MemoryContext context;
 
-	if (!registered)
+	if (!is_registered)
 		CacheRegisterSyscacheCallback(PROCOID, note_function_change, (Datum) 0);
-	registered = true;
-	trusted.count = 0;
-	list_free(trusted.services);
-	trusted.services = NIL;
-	trusted.is_valid = true;	/* a change meanwhile makes it invalid again */
-	PG_TRY();
+	is_registered = true;
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(ExtensionRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(get_extension_oid("pg_quorum", true)));
+	foreach(cell, catalog_scan(DependRelationId, DependReferenceIndexId, NULL, 2, keys))
 	{
-		Oid			extension = get_extension_oid("pg_quorum", true);
+		Form_pg_depend member = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 
-		if (OidIsValid(extension))
-			trust_functions_of_extension(extension);
-		trust_functions_of_server();
+		if (member->classid == ProcedureRelationId && member->deptype == DEPENDENCY_EXTENSION)
+			hashes = add_hash(hashes, member->objid);
 	}
-	PG_CATCH();
-	{
-		trusted.is_valid = false;
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
+	ScanKeyInit(&keys[0], Anum_pg_proc_oid, BTGreaterEqualStrategyNumber, F_OIDGE, ObjectIdGetDatum(FirstUnpinnedObjectId));
+	ScanKeyInit(&keys[1], Anum_pg_proc_oid, BTLessStrategyNumber, F_OIDLT, ObjectIdGetDatum(FirstNormalObjectId));
+	foreach(cell, catalog_scan(ProcedureRelationId, ProcedureOidIndexId, NULL, 2, keys))
+		hashes = add_hash(hashes, ((Form_pg_proc) GETSTRUCT((HeapTuple) lfirst(cell)))->oid);
+
+	context = MemoryContextSwitchTo(CacheMemoryContext);
+	hashes = list_copy(hashes);
+	MemoryContextSwitchTo(context);
+	list_free(trusted_hashes);
+	trusted_hashes = hashes;
+	trusted_as_of = changes;
 }
 
+/* Also one that was inlined, since the log may change its definition. */
 static bool
-function_is_trusted(uint32 hash)
-{
-	if (!trusted.is_valid)
-		load_trusted_functions();
-	for (int i = 0; i < trusted.count; i++)
-		if (trusted.hashes[i] == hash)
-			return true;
-	return false;
-}
-
-static bool
-calls_user_function(const PlannedStmt *plan, bool only_services)
+calls_user_function(const PlannedStmt *plan)
 {
 	ListCell   *cell;
 
@@ -227,11 +143,14 @@ calls_user_function(const PlannedStmt *plan, bool only_services)
 	{
 		PlanInvalItem *item = lfirst_node(PlanInvalItem, cell);
 
-		if (item->cacheId == PROCOID && !function_is_trusted(item->hashValue) &&
-			(!only_services || list_member_oid(trusted.services, item->hashValue)))
+		if (item->cacheId != PROCOID)
+			continue;
+		if (trusted_as_of != function_changes)
+			load_trusted_functions();
+		if (!list_member_oid(trusted_hashes, item->hashValue))
 			return true;
 	}
-	return false;
+	return plan_calls(plan, CALL_SERVICE);
 }
 
 /* In parallel mode, not even a VOLATILE function can have its snapshot replaced. */
@@ -244,7 +163,7 @@ plan_shares_snapshot(const PlannedStmt *plan)
 bool
 plan_may_run_code(const PlannedStmt *plan)
 {
-	return RESULT_RELATION_COUNT(plan) > 0 || plan_calls(plan, CALL_RUNS_SQL) || calls_user_function(plan, false);
+	return RESULT_RELATION_COUNT(plan) > 0 || plan_calls(plan, CALL_RUNS_SQL) || calls_user_function(plan);
 }
 
 /* Functions that take a descriptor need no barrier: lo_open() has waited. */
@@ -423,8 +342,8 @@ query_read_scope(const QueryDesc *query)
 	if ((plan->relationOids == NIL && plan->invalItems == NIL) || !replicated_data_exists())
 		return READS_NOTHING;
 	if (barrier_is_deferred() && !plan_names_replicated_table(plan))
-		return calls_user_function(plan, true) ? READS_TABLES : READS_NOTHING;
-	if (calls_user_function(plan, false) || plan_fires_reading_trigger(plan) ||
+		return plan_calls(plan, CALL_SERVICE) ? READS_TABLES : READS_NOTHING;
+	if (calls_user_function(plan) || plan_fires_reading_trigger(plan) ||
 		plan_uses_replicated_large_objects(plan))
 		return READS_TABLES;
 	if (!plan_reads_replicated_table(plan))
@@ -435,7 +354,7 @@ query_read_scope(const QueryDesc *query)
 bool
 nested_plan_needs_barrier(const PlannedStmt *plan)
 {
-	return plan_reads_replicated_table(plan) || calls_user_function(plan, true) ||
+	return plan_reads_replicated_table(plan) || plan_calls(plan, CALL_SERVICE) ||
 		plan_uses_replicated_large_objects(plan);
 }
 
@@ -460,14 +379,6 @@ copy_needs_read_barrier(const CopyStmt *statement)
 
 	/* From PostgreSQL 19 on, COPY TO also reads the partitions of a table. */
 	return has_replicated_rows(relid);
-}
-
-static bool
-call_needs_read_barrier(const CallStmt *statement)
-{
-	Oid			schema = get_namespace_oid("quorum", true);
-
-	return !OidIsValid(schema) || statement->funcexpr == NULL || get_func_namespace(statement->funcexpr->funcid) != schema;
 }
 
 /* A new key of a local table is checked under a lock that blocks apply, so the wait must come before that lock. */
@@ -499,7 +410,8 @@ utility_needs_read_barrier(Node *statement)
 		case T_CopyStmt:
 			return replicated_tables_exist() && copy_needs_read_barrier((CopyStmt *) statement);
 		case T_CallStmt:
-			return replicated_data_exists() && !barrier_is_deferred() && call_needs_read_barrier((CallStmt *) statement);
+			return replicated_data_exists() && !barrier_is_deferred() &&
+				get_func_namespace(((CallStmt *) statement)->funcexpr->funcid) != get_namespace_oid("quorum", true);
 		case T_DoStmt:
 			return replicated_data_exists() && !barrier_is_deferred();
 		case T_AlterTableStmt:
