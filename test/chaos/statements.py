@@ -401,7 +401,7 @@ DDL = {
     'site-key': Kind('', [
         'ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS local_{node}_k, '
         'ADD CONSTRAINT local_{node}_k FOREIGN KEY (account) REFERENCES acct' + check
-        for check in ('', ', DROP CONSTRAINT IF EXISTS slow, ADD CONSTRAINT slow CHECK (pg_sleep(0.0{x}) IS NOT NULL)')],
+        for check in ('', ', DROP CONSTRAINT IF EXISTS slow, ADD CONSTRAINT slow CHECK (pg_sleep(0.0{x}) NOTNULL)')],
         setups='marked'),
     # These stay on their node, also in a transaction with the others.
     'site-objects': Kind('', [
