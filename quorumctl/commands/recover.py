@@ -52,7 +52,7 @@ class Survivor(NamedTuple):
 
 
 class NotLost(Failure):
-    """A majority is running.  It may elect a leader in a moment."""
+    """A majority is running, or a survivor's consensus worker is restarting.  There may be a leader in a moment."""
 
     code = Exit.REFUSED
 
@@ -130,6 +130,9 @@ class Recovery:
         except Refused as refusal:
             if NOT_CONFIRMED not in str(refusal):
                 refusal.hint += " --survivor names another node."
+                # An interrupted recovery goes on in the server, and restarts the consensus worker.
+                if "stopped" in (best.status["role"], clusters.status_of(best.node)["role"]):
+                    raise NotLost(str(refusal), refusal.hint) from None
                 raise
         losses = [f"transactions after log index {best.accepted} that only {', '.join(lost)} received"
                   ] if lost else []

@@ -67,6 +67,9 @@ my $plan = $n3->ctl_is(recover($n3, '--json'), 3, qr/--accept-data-loss/, 'a rec
 like($plan->{warnings}[0], qr/if n4 continues.*after log index \d+ that only n1, n2 received/s, 'it names the best survivor and the loss');
 $n3->ctl_is(recover($n3, '--survivor', 'n3', '--dry-run'), 0, qr/would make n3 the only.*which n4 has/s, 'another survivor would lose more');
 $n3->ctl_is(recover($n3, '--survivor', 'n1', '--accept-data-loss'), 3, qr/not a surviving/, 'a lost node cannot continue');
+$n4->sql(q{SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE backend_type = 'quorum consensus'}) eq 't'
+  or die 'the consensus worker was not ended';
+$n4->ctl_is(recover($n4, '--survivor', 'n4', '--dry-run'), 0, qr/would make n4 the only/, 'a restarting worker is waited for');
 is($n4->sql('SELECT voters FROM quorum.status'), 3, 'nothing has changed so far');
 
 $n3->ctl_is(recover($n3, '--accept-data-loss'), 6, qr/make n4 the only voter.*goes on without n3/s, 'n4 continues, although the command runs on n3');
