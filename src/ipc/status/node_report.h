@@ -135,11 +135,11 @@ typedef struct NodeReport
 	CommitProof proof;
 	uint64		blocked_group;	/* if blocked_by blocks only one confirmation: its transaction; else 0 */
 
+	bool		holds_lease;	/* release 1.4 does not report it */
+
 	bool		lists_streams;	/* false: release 1.3 or older, which has only streamed_index */
 	int			stream_count;
 	ReportedStream streams[REPORT_MAX_STREAMS];
-
-	bool		holds_lease;	/* release 1.4 does not report it */
 } NodeReport;
 
 static inline bool
