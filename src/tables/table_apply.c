@@ -33,6 +33,8 @@
 #include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "storage/sinvaladt.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -45,6 +47,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
+#include "base/node/worker_type.h"
 #include "base/node/workers.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
@@ -506,14 +509,39 @@ are_small(List *relations)
 	return blocks <= SMALL_TABLE_BLOCKS;
 }
 
-/* Waiting for the lock of a marked table would abort its readers, such as this server's backup. */
+/*
+ * Waiting for the lock of a marked table would abort its readers, such as this server's backup.  So this
+ * waits only for autovacuum and our own workers, which give way to apply.
+ */
+static bool
+lock_unless_in_use(Oid relid)
+{
+	VirtualTransactionId *holders;
+	LOCKTAG		tag;
+	int			count;
+
+	if (ConditionalLockRelationOid(relid, AccessExclusiveLock))
+		return true;
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	holders = GetLockConflicts(&tag, AccessExclusiveLock, &count);
+	for (int i = 0; i < count; i++)
+	{
+		const PGPROC *process = BackendIdGetProc(VXID_BACKEND_ID(holders[i]));
+
+		if (process != NULL && process_works_for_user(process->pid))
+			return false;
+	}
+	LockRelationOid(relid, AccessExclusiveLock);
+	return true;
+}
+
 static bool
 try_to_lock_marked(const List *relids)
 {
 	ListCell   *cell;
 
 	foreach(cell, relids)
-		if (relation_is_single_table(lfirst_oid(cell)) && !ConditionalLockRelationOid(lfirst_oid(cell), AccessExclusiveLock))
+		if (relation_is_single_table(lfirst_oid(cell)) && !lock_unless_in_use(lfirst_oid(cell)))
 			return false;
 	return true;
 }

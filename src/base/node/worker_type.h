@@ -20,4 +20,7 @@ is_our_worker(int pid)
 	return type != NULL && strncmp(type, WORKER_TYPE_PREFIX, strlen(WORKER_TYPE_PREFIX)) == 0;
 }
 
+/* False for autovacuum, and for our own workers and connections, whose work is repeated if it is aborted. */
+extern bool process_works_for_user(int pid);
+
 #endif							/* QUORUM_WORKER_TYPE_H */

@@ -44,6 +44,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
+#include "base/node/worker_type.h"
 #include "base/node/snapshot_progress.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"

@@ -18,9 +18,7 @@
 #include "utils/resowner.h"
 
 #include "base/node/shmem.h"
-#include "base/node/worker_type.h"
 #include "base/util/compat.h"
-#include "base/util/fixed_settings.h"
 #include "schema/locks/remote_waits.h"
 
 /* Sub-IDs that PostgreSQL itself never locks. */
@@ -88,24 +86,6 @@ bool
 remote_waits_is_patient(int pid)
 {
 	return list_member_int(others_with_mark(PATIENCE_LOCK), pid);
-}
-
-bool
-process_works_for_user(int pid)
-{
-	bool		result = !is_our_worker(pid);
-
-	/* Any client can choose that application_name, but it only loses by doing so. */
-	for (int i = 1; result && i <= pgstat_fetch_stat_numbackends(); i++)
-	{
-		const PgBackendStatus *backend = &pgstat_get_local_beentry_by_index(i)->backendStatus;
-
-		if (backend->st_procpid == pid)
-			result = backend->st_backendType != B_AUTOVAC_WORKER &&
-				strncmp(backend->st_appname, INTERNAL_APPLICATION_PREFIX, strlen(INTERNAL_APPLICATION_PREFIX)) != 0;
-	}
-	pgstat_clear_backend_activity_snapshot();
-	return result;
 }
 
 /* The apply worker's lock group includes the sessions that hold locks for other nodes. */

@@ -31,9 +31,6 @@ extern bool remote_waits_are_blocked_by_me(void);
 /* Is the process, or one that blocks it, in any wait of an extension, such as the read barrier? */
 extern bool may_wait_for_log(int pid);
 
-/* False for autovacuum, and for our own workers and connections, whose work is repeated if it is aborted. */
-extern bool process_works_for_user(int pid);
-
 /*
  * A patient process works for uncommitted DDL on marked tables.  The lock watcher aborts no user's
  * transaction for it, except to end a deadlock.  The rollback after an error also ends this state.

@@ -122,6 +122,14 @@ $origin->sql('TRUNCATE flag');
 $cluster->all_show('SELECT count(*) FROM flag', 0, 'TRUNCATE does not wait for a reader');
 is($work->run('SELECT count(*) FROM flag; COMMIT'), 1500, 'which keeps its snapshot');
 
+$other->sql('ALTER TABLE flag SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)');
+$other->sql($_) foreach 'ALTER SYSTEM SET autovacuum_naptime = 1', 'SELECT pg_reload_conf()';
+QuorumCluster::wait_until('autovacuum', sub {
+	$other->sql(q{SELECT count(*) FROM pg_stat_progress_vacuum WHERE relid = 'flag'::regclass}) });
+$origin->sql('TRUNCATE flag');
+$cluster->wait_applied;
+is($other->sql(q{SELECT pg_relation_size('flag')}), 0, 'autovacuum gives way to TRUNCATE');
+
 # ---- a local foreign key; the CHECK stands for the size of the table, and takes until the gate opens
 $other->sql(<<'SQL');
 CREATE SEQUENCE gate;
