@@ -153,11 +153,11 @@ item_differs(int i, const ConfigDigest *node, const ConfigDigest *leader)
 	return node->meaning.values[i] != leader->meaning.values[i];
 }
 
-uint32
+uint64
 config_digest_differences(const ConfigDigest *other)
 {
 	ConfigDigest own;
-	uint32		kinds = 0;
+	uint64		kinds = 0;
 
 	if (quorum_independent)
 		return 0;

@@ -87,7 +87,7 @@ extern void config_digest_publish(const ConfigDigest *digest);
 extern void config_digest_get(ConfigDigest *digest);
 
 /* For the leader: a PROBLEM_BIT() for each problem that the other node will report if it lasts. */
-extern uint32 config_digest_differences(const ConfigDigest *other);
+extern uint64 config_digest_differences(const ConfigDigest *other);
 
 /* Sets and clears this node's problems that are differences from the leader.  Call once a second. */
 extern void config_digest_compare(void);

@@ -8,7 +8,7 @@
 
 #include "ipc/status/node_problems.h"
 
-StaticAssertDecl(PROBLEM_KIND_COUNT <= 32, "a status report has 32 bits for the kinds of problem");
+StaticAssertDecl(PROBLEM_KIND_COUNT <= 64, "a status report has 64 bits for the kinds of problem");
 
 const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	[PROBLEM_CANNOT_WRITE] = {

@@ -72,12 +72,12 @@ extern const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT];
  */
 #define LOST_STATE_PREFIX "this node has lost durable state: "
 
-#define PROBLEM_BIT(kind) ((uint32) 1 << (kind))
+#define PROBLEM_BIT(kind) ((uint64) 1 << (kind))
 
 /* The problems of one node. */
 typedef struct NodeProblems
 {
-	uint32		kinds;			/* a PROBLEM_BIT() for each */
+	uint64		kinds;			/* a PROBLEM_BIT() for each */
 	char		details[PROBLEM_KIND_COUNT][PROBLEM_DETAIL_BYTES];
 } NodeProblems;
 

@@ -121,13 +121,42 @@ get_link(Cursor *cursor, ReportedLink *link)
 	get_text(cursor, link->error, sizeof(link->error));
 }
 
+/* Problems are written in groups of 32 kinds, because release 1.4 has room for only one. */
+static void
+put_problems(Cursor *cursor, const NodeProblems *problems, int first_kind)
+{
+	put(cursor, problems->kinds >> first_kind, 4);
+	for (int kind = first_kind; kind < Min(first_kind + 32, PROBLEM_KIND_COUNT); kind++)
+		if ((problems->kinds & PROBLEM_BIT(kind)) != 0)
+			put_text(cursor, problems->details[kind]);
+}
+
+/* Skips the problems that only a newer build knows. */
+static void
+get_problems(Cursor *cursor, NodeProblems *problems, int first_kind)
+{
+	uint64		kinds = get(cursor, 4) << first_kind;
+
+	for (int kind = first_kind; kind < first_kind + 32; kind++)
+	{
+		char		unknown[1];
+
+		if ((kinds & PROBLEM_BIT(kind)) == 0)
+			continue;
+		if (kind < PROBLEM_KIND_COUNT)
+		{
+			problems->kinds |= PROBLEM_BIT(kind);
+			get_text(cursor, problems->details[kind], PROBLEM_DETAIL_BYTES);
+		}
+		else
+			get_text(cursor, unknown, sizeof(unknown));
+	}
+}
+
 static void
 put_health(Cursor *cursor, const NodeReport *report)
 {
-	put(cursor, report->problems.kinds, 4);
-	for (int kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
-		if ((report->problems.kinds & PROBLEM_BIT(kind)) != 0)
-			put_text(cursor, report->problems.details[kind]);
+	put_problems(cursor, &report->problems, 0);
 	put(cursor, report->digest.count, 1);
 	for (int i = 0; i < report->digest.count; i++)
 		put(cursor, report->digest.values[i], 4);
@@ -136,28 +165,14 @@ put_health(Cursor *cursor, const NodeReport *report)
 	put_sized_text(cursor, report->role == NODE_LEADER ? report->digest.others : "", 2);
 }
 
-/* Skips the problems and digest items that only a newer build knows. */
+/* Skips the digest items that only a newer build knows. */
 static void
 get_health(Cursor *cursor, NodeReport *report)
 {
-	uint32		kinds = (uint32) get(cursor, 4);
 	int			item_count;
 
 	report->checks_itself = true;
-	for (int kind = 0; kind < 32; kind++)
-	{
-		char		unknown[1];
-
-		if ((kinds & PROBLEM_BIT(kind)) == 0)
-			continue;
-		if (kind < PROBLEM_KIND_COUNT)
-		{
-			report->problems.kinds |= PROBLEM_BIT(kind);
-			get_text(cursor, report->problems.details[kind], PROBLEM_DETAIL_BYTES);
-		}
-		else
-			get_text(cursor, unknown, sizeof(unknown));
-	}
+	get_problems(cursor, &report->problems, 0);
 	item_count = (int) get(cursor, 1);
 	for (int i = 0; i < item_count; i++)
 	{
@@ -292,6 +307,7 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->blocked_group, 8);
 	put_streams(cursor, report);
 	put(cursor, report->holds_lease ? 1 : 0, 1);
+	put_problems(cursor, &report->problems, 32);
 }
 
 static void
@@ -345,6 +361,7 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	if (cursor->at == cursor->end)	/* release 1.4 ends here */
 		return;
 	report->holds_lease = get(cursor, 1) != 0;
+	get_problems(cursor, &report->problems, 32);
 }
 
 /* ---- frames ---- */
