@@ -19,6 +19,15 @@ groups:
           summary: No replica can take over if the leader fails.
           description: "See failover_problem in quorum.status on the leader, and last_error in quorum.nodes."
 
+      # Five minutes leave time for a rolling restart.
+      - alert: QuorumNoFailureTolerated
+        expr: max by (job) (pg_quorum_cluster_failures_tolerated and pg_quorum_cluster_members > 1 and on (job, instance) pg_quorum_status_has_quorum == 1) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: One more failure can stop all writes.
+          description: "See quorum.health for the voter or link to repair. A cluster needs three voters."
+
       - alert: QuorumChangesLeftBehind
         expr: max by (job, instance) (pg_quorum_capture_warnings_total > 0 and pg_quorum_capture_incomplete == 1)
         for: 5s

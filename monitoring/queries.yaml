@@ -87,14 +87,22 @@ pg_quorum_trouble:
 # This needs extension 1.3.
 pg_quorum_problems:
   query: |
-    SELECT node_name, (SELECT count(*) FROM quorum.problems p WHERE p.node_name = n.node_name AND NOT cannot_serve) AS reported,
+    SELECT node_name, (SELECT count(*) FROM quorum.node_problems() p WHERE p.node_name = n.node_name AND NOT cannot_serve) AS reported,
            (SELECT coalesce(min(substring(detail FROM '^database "(.*?)": ')), '')
-            FROM quorum.problems p WHERE p.node_name = n.node_name) AS database
+            FROM quorum.node_problems() p WHERE p.node_name = n.node_name) AS database
     FROM quorum.nodes n
   metrics:
     - node_name: {usage: LABEL, description: "name of the member"}
     - database: {usage: LABEL, description: "in a replicated instance, a database that its problems concern"}
     - reported: {usage: GAUGE, description: "its rows in quorum.problems, without those that show as trouble"}
+
+# This needs extension 1.5.
+pg_quorum_cluster:
+  query: |
+    SELECT coalesce(failures_tolerated, 0) AS failures_tolerated, (SELECT count(*) FROM quorum.nodes) AS members FROM quorum.status
+  metrics:
+    - failures_tolerated: {usage: GAUGE, description: "how many more voters may fail before commits stop"}
+    - members: {usage: GAUGE, description: "voters and learners"}
 
 pg_quorum_stats:
   query: |

@@ -7,20 +7,24 @@
 
 /* ---- this node ---- */
 
-CREATE FUNCTION quorum.node_status_1_2(
+CREATE FUNCTION quorum.node_status_1_5(
 	OUT node_name text, OUT role text, OUT leader_name text, OUT ballot text, OUT has_quorum bool,
 	OUT voters int, OUT voters_reachable int, OUT quorum_size int, OUT chosen_index bigint,
 	OUT applied_index bigint, OUT last_error text, OUT log_format int, OUT writes text,
 	OUT no_quorum_since timestamptz, OUT worker_seen_at timestamptz, OUT resync_status text,
-	OUT failover_problem text, OUT xid_lag bigint, OUT throttled_by text, OUT write_limit bigint)
-	AS 'MODULE_PATHNAME', 'quorum_node_status_1_2' LANGUAGE C VOLATILE;
-COMMENT ON FUNCTION quorum.node_status_1_2() IS 'internal: beneath the view quorum.status';
+	OUT failover_problem text, OUT xid_lag bigint, OUT throttled_by text, OUT write_limit bigint,
+	OUT failures_tolerated int)
+	AS 'MODULE_PATHNAME', 'quorum_node_status_1_5' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.node_status_1_5() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_status_1_5() TO PUBLIC;
+COMMENT ON FUNCTION quorum.node_status_1_5() IS 'internal: beneath the view quorum.status';
 
 CREATE VIEW quorum.status AS
 	SELECT node_name, role, leader_name, ballot, has_quorum, voters, voters_reachable, quorum_size,
 		   chosen_index, applied_index, last_error, log_format, writes, no_quorum_since,
-		   worker_seen_at, resync_status, failover_problem, xid_lag, throttled_by, write_limit
-	FROM quorum.node_status_1_2();
+		   worker_seen_at, resync_status, failover_problem, xid_lag, throttled_by, write_limit,
+		   failures_tolerated
+	FROM quorum.node_status_1_5();
 REVOKE ALL ON quorum.status FROM PUBLIC;
 GRANT SELECT ON quorum.status TO PUBLIC;
 COMMENT ON VIEW quorum.status IS
@@ -61,6 +65,8 @@ COMMENT ON COLUMN quorum.status.xid_lag IS
 COMMENT ON COLUMN quorum.status.throttled_by IS
 	'while flow control delays commits on this node: the fastest replica, which sets the limit';
 COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
+COMMENT ON COLUMN quorum.status.failures_tolerated IS
+	'how many more voters may fail, whichever they are, before commits stop; 0 without a quorum';
 
 CREATE FUNCTION quorum.is_ready() RETURNS bool
 	AS 'MODULE_PATHNAME', 'quorum_is_ready' LANGUAGE C VOLATILE;
@@ -75,17 +81,6 @@ CREATE FUNCTION quorum.node_problems(
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_node_problems' LANGUAGE C VOLATILE ROWS 1;
 COMMENT ON FUNCTION quorum.node_problems() IS 'internal: beneath the view quorum.problems';
-
-CREATE VIEW quorum.problems AS SELECT * FROM quorum.node_problems();
-GRANT SELECT ON quorum.problems TO PUBLIC;
-COMMENT ON VIEW quorum.problems IS 'what would make each member a poor leader, and the remedy';
-COMMENT ON COLUMN quorum.problems.node_name IS 'the member that reports the problem';
-COMMENT ON COLUMN quorum.problems.problem IS 'the stable name of the kind of problem';
-COMMENT ON COLUMN quorum.problems.cannot_serve IS
-	'a leader with this problem switches over; other problems only make a node a later choice';
-COMMENT ON COLUMN quorum.problems.description IS 'the problem in words';
-COMMENT ON COLUMN quorum.problems.detail IS 'the settings, files or objects concerned';
-COMMENT ON COLUMN quorum.problems.remedy IS 'what cures it';
 
 CREATE FUNCTION quorum.node_members_1_5(
 	OUT node_id int, OUT node_name text, OUT conninfo text, OUT is_voter bool, OUT is_leader bool,
@@ -175,6 +170,72 @@ COMMENT ON COLUMN quorum.nodes.problems IS
 	'what would make it a poor leader, see quorum.problems; NULL if it reports nothing';
 COMMENT ON COLUMN quorum.nodes.holds_lease IS
 	'it reports a lease, under which its reads need no message; NULL without a recent report';
+
+CREATE VIEW quorum.problems AS
+	SELECT * FROM quorum.node_problems()
+	UNION ALL
+	SELECT node_name, 'node_trouble', trouble IN ('stopped', 'not applying', 'unreachable'),
+		   'has trouble', concat_ws(': ', trouble, coalesce(last_error, link_error)),
+		   CASE trouble
+			WHEN 'unreachable' THEN 'Start that server, or repair the network.'
+			WHEN 'link down' THEN 'Repair the network, or correct the address with quorum.alter_node().'
+			WHEN 'refused' THEN 'Correct the password, the peer role or pg_hba.conf on that server.'
+			WHEN 'blocked' THEN 'End the transaction of the process in quorum.nodes.blocked_by.'
+			WHEN 'slow disk' THEN 'Check the disk of that node''s journal.'
+			WHEN 'lagging' THEN 'Wait until that node has caught up, or reduce the load.'
+			ELSE 'Remove the cause that the detail or that server''s log names.' END
+	FROM quorum.node_members_1_5() WHERE trouble IS NOT NULL
+	UNION ALL
+	SELECT node_name, 'no_quorum', true, 'has no quorum',
+		   CASE WHEN voters_reachable >= quorum_size THEN 'a majority is reachable, but has no leader'
+			ELSE format('%s of %s voters are reachable, and %s are needed', voters_reachable, voters,
+						quorum_size) END,
+		   'Start the other voters, or repair the links to them; see quorum.health.'
+	FROM quorum.node_status_1_5() WHERE node_name IS NOT NULL AND NOT has_quorum
+	UNION ALL
+	SELECT node_name, 'no_failure_tolerated', false, 'is in a cluster that survives no failure',
+		   format('%s of %s voters are reachable, and %s are needed', voters_reachable, voters,
+				  quorum_size),
+		   CASE WHEN voters < 3 THEN 'Add nodes or promote learners until there are three voters.'
+			ELSE 'Repair the voters and links that quorum.health shows with trouble.' END
+	FROM quorum.node_status_1_5()
+	WHERE has_quorum AND failures_tolerated = 0 AND (SELECT count(*) FROM quorum.node_members_1_5()) > 1;
+GRANT SELECT ON quorum.problems TO PUBLIC;
+COMMENT ON VIEW quorum.problems IS 'what is wrong with the cluster or a member, and the remedy';
+COMMENT ON COLUMN quorum.problems.node_name IS
+	'the member that has the problem; this node for a problem of the whole cluster';
+COMMENT ON COLUMN quorum.problems.problem IS 'the stable name of the kind of problem';
+COMMENT ON COLUMN quorum.problems.cannot_serve IS
+	'a leader with this problem switches over; other problems only make a node a later choice';
+COMMENT ON COLUMN quorum.problems.description IS 'the problem in words';
+COMMENT ON COLUMN quorum.problems.detail IS 'the settings, files or objects concerned';
+COMMENT ON COLUMN quorum.problems.remedy IS 'what cures it';
+
+CREATE VIEW quorum.health AS
+	SELECT n.node_name, n.role, n.is_voter,
+		   CASE WHEN n.trouble IS NOT NULL THEN n.trouble
+			WHEN n.joining THEN 'joining'
+			WHEN n.role IS NULL THEN 'silent'
+			WHEN NOT s.has_quorum AND (n.node_name = s.node_name OR NOT bool_or(n.role = 'leader') OVER ())
+				THEN 'no quorum'
+			WHEN p.names IS NOT NULL THEN 'has problems'
+			ELSE 'ok' END AS state,
+		   CASE WHEN n.role IS NOT NULL AND s.has_quorum THEN n.lag_time END AS lag_time,
+		   coalesce(n.last_error, n.link_error, n.join_progress, p.names) AS detail
+	FROM quorum.node_members_1_5() AS n, quorum.node_status_1_5() AS s,
+		 LATERAL (SELECT string_agg(problem, ', ') FROM quorum.node_problems()
+				  WHERE node_name = n.node_name) AS p (names)
+	ORDER BY n.node_id;
+REVOKE ALL ON quorum.health FROM PUBLIC;
+GRANT SELECT ON quorum.health TO PUBLIC;
+COMMENT ON VIEW quorum.health IS 'one short row for each member; quorum.nodes has all columns';
+COMMENT ON COLUMN quorum.health.node_name IS 'name of the member';
+COMMENT ON COLUMN quorum.health.role IS 'as in quorum.nodes';
+COMMENT ON COLUMN quorum.health.is_voter IS 'whether it counts for the majority';
+COMMENT ON COLUMN quorum.health.state IS
+	'ok, joining, silent, no quorum, has problems, or the trouble that quorum.nodes shows';
+COMMENT ON COLUMN quorum.health.lag_time IS 'its replication lag; NULL if that is not known';
+COMMENT ON COLUMN quorum.health.detail IS 'the cause of its state; quorum.problems has the remedy';
 
 /* The variant with fewer columns, which quorum.tables and quorum.checks use for the names. */
 CREATE FUNCTION quorum.node_members(

@@ -22,6 +22,15 @@ CREATE FUNCTION quorum.node_status_1_1(
 	AS 'MODULE_PATHNAME', 'quorum_node_status_1_1' LANGUAGE C VOLATILE;
 COMMENT ON FUNCTION quorum.node_status_1_1() IS 'internal: beneath the view quorum.status';
 
+CREATE FUNCTION quorum.node_status_1_2(
+	OUT node_name text, OUT role text, OUT leader_name text, OUT ballot text, OUT has_quorum bool,
+	OUT voters int, OUT voters_reachable int, OUT quorum_size int, OUT chosen_index bigint,
+	OUT applied_index bigint, OUT last_error text, OUT log_format int, OUT writes text,
+	OUT no_quorum_since timestamptz, OUT worker_seen_at timestamptz, OUT resync_status text,
+	OUT failover_problem text, OUT xid_lag bigint, OUT throttled_by text, OUT write_limit bigint)
+	AS 'MODULE_PATHNAME', 'quorum_node_status_1_2' LANGUAGE C VOLATILE;
+COMMENT ON FUNCTION quorum.node_status_1_2() IS 'internal: beneath the view quorum.status';
+
 CREATE FUNCTION quorum.node_members_1_1(
 	OUT node_id int, OUT node_name text, OUT conninfo text, OUT is_voter bool, OUT is_leader bool,
 	OUT reachable bool, OUT accepted_index bigint, OUT applied_index bigint, OUT lag_entries bigint,

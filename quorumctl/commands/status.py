@@ -34,6 +34,8 @@ def status(arguments: argparse.Namespace, report: Report) -> Exit:
         report.result["local_databases"] = local_databases
         report.say(f"These databases are local to {cluster.entry_name}, and do not fail over: "
                    f"{', '.join(local_databases)}.")
+    if own["has_quorum"] and own.get("failures_tolerated") == 0 and len(members) > 1:
+        report.say("The cluster survives no further failure.")
     if own.get("failover_problem"):
         report.say(f"No replica can take over: {own['failover_problem']}.")
 

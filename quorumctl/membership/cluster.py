@@ -65,10 +65,12 @@ def check_quorum(local: Connection) -> None:
 
 
 def problems_of(node: Connection) -> list[Row]:
-    """Empty if the extension is older than 1.3, or the role may not monitor the cluster."""
+    """What the nodes report of themselves, without their trouble and the state of the quorum.
+
+    Empty if the extension is older than 1.3, or the role may not monitor the cluster."""
     if not node.rows("SELECT 1 WHERE has_table_privilege(to_regclass('quorum.problems'), 'SELECT')"):
         return []
-    return node.rows("SELECT * FROM quorum.problems ORDER BY node_name, problem")
+    return node.rows("SELECT * FROM quorum.node_problems() ORDER BY node_name, problem")
 
 
 def describe_problem(problem: Row) -> str:

@@ -310,6 +310,8 @@ class Oracles:
         for name, problem, detail in rows:
             self.journal.trace(f'PROBLEM {name} {problem} {detail}')
             self.journal.counts[problem] += 1
+            if problem == 'node_trouble' and detail in ('lagging', 'blocked', 'slow disk'):  # effects of the load
+                continue
             if problem != 'index_missing' or now - self._lacks_index_since[name] > _INDEX_BUILD_SECONDS:
                 self.journal.report('problem', f'a healthy cluster reports {problem}', (name, detail))
 

@@ -494,7 +494,7 @@ MAINTENANCE = {
     'monitor': Kind('', [
         f'SELECT * FROM quorum.{view}' for view in
         'status nodes tables stats peers progress slots conflicts checks subscriptions log_holds '
-        'problems unreplicated_objects'.split()], needs_extension=True),
+        'problems health unreplicated_objects'.split()], needs_extension=True),
 }
 
 # What a superuser runs in any database of a replicated instance.  databases.py has to understand

@@ -41,3 +41,19 @@ tests:
             exp_annotations:
               summary: Node n2 would be a poor leader.
               description: See quorum.problems for the cause and its remedy. It concerns database shop.
+
+  - name: a cluster of several nodes that tolerates no failure raises an alert, and a single node does not
+    interval: 1m
+    input_series:
+      - {series: 'pg_quorum_status_has_quorum{job="j",instance="a"}', values: 1+0x20}
+      - {series: 'pg_quorum_cluster_members{job="j",instance="a"}', values: 3+0x20}
+      - {series: 'pg_quorum_cluster_failures_tolerated{job="j",instance="a"}', values: 0+0x10 1+0x10}
+      - {series: 'pg_quorum_status_has_quorum{job="single",instance="b"}', values: 1+0x20}
+      - {series: 'pg_quorum_cluster_members{job="single",instance="b"}', values: 1+0x20}
+      - {series: 'pg_quorum_cluster_failures_tolerated{job="single",instance="b"}', values: 0+0x20}
+    promql_expr_test:
+      - {expr: &jobs 'count by (alertname, job) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: []}
+      - expr: *jobs
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="QuorumNoFailureTolerated",job="j"}', value: 1}]
+      - {expr: *jobs, eval_time: 12m, exp_samples: []}

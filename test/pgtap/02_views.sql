@@ -1,6 +1,6 @@
 -- The columns of the views, with their types and order: what scripts of users rely on.
 BEGIN;
-SELECT plan(37);
+SELECT plan(40);
 
 CREATE FUNCTION pg_temp.shape_of(view regclass) RETURNS text LANGUAGE sql AS $$
 	SELECT string_agg(attname || ' ' || format_type(atttypid, atttypmod), ', ' ORDER BY attnum)
@@ -11,7 +11,9 @@ SELECT is(pg_temp.shape_of('quorum.status'),
 	'node_name text, role text, leader_name text, ballot text, has_quorum boolean, voters integer, voters_reachable integer, '
 	'quorum_size integer, chosen_index bigint, applied_index bigint, last_error text, log_format integer, writes text, '
 	'no_quorum_since timestamp with time zone, worker_seen_at timestamp with time zone, resync_status text, failover_problem text, xid_lag bigint, '
-	'throttled_by text, write_limit bigint', 'quorum.status');
+	'throttled_by text, write_limit bigint, failures_tolerated integer', 'quorum.status');
+SELECT is(pg_temp.shape_of('quorum.health'),
+	'node_name text, role text, is_voter boolean, state text, lag_time interval, detail text', 'quorum.health');
 SELECT is(pg_temp.shape_of('quorum.nodes'),
 	'node_name text, conninfo text, is_voter boolean, as_voter boolean, is_leader boolean, reachable boolean, accepted_index bigint, '
 	'applied_index bigint, lag_entries bigint, last_contact timestamp with time zone, round_trip interval, '
@@ -73,6 +75,9 @@ SELECT is((SELECT attnum FROM pg_attribute WHERE attrelid = 'quorum.table_health
 SELECT results_eq(
 	'SELECT node_name, role, leader_name, has_quorum, voters, voters_reachable, quorum_size, last_error FROM quorum.status',
 	$$VALUES ('n1', 'leader', 'n1', true, 1, 1, 1, NULL)$$, 'the only node leads');
+SELECT results_eq('SELECT node_name, role, is_voter, failures_tolerated FROM quorum.health JOIN quorum.status USING (node_name, role)',
+	$$VALUES ('n1', 'leader', true, 0)$$, 'and tolerates no failure');
+SELECT is_empty($$SELECT * FROM quorum.problems WHERE problem = 'no_failure_tolerated'$$, 'which is no problem of a single node');
 SELECT is((SELECT count(*) FROM quorum.status), 1::bigint, 'quorum.status has one row');
 SELECT is((SELECT count(*) FROM quorum.stats), 1::bigint, 'quorum.stats has one row');
 SELECT results_eq('SELECT capacity, forgotten_up_to_index, has_room, forgotten_early FROM quorum.token_memory',

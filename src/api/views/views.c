@@ -35,6 +35,7 @@
 #include "ipc/proposals/turn.h"
 #include "ipc/status/failover_watch.h"
 #include "ipc/status/known_nodes.h"
+#include "ipc/status/tolerance.h"
 #include "log/entries/chosen_log.h"
 #include "transaction/capture/effects/xid_floor.h"
 #include "transaction/remote/node_check.h"
@@ -43,6 +44,7 @@
 PG_FUNCTION_INFO_V1(quorum_node_status);
 PG_FUNCTION_INFO_V1(quorum_node_status_1_1);
 PG_FUNCTION_INFO_V1(quorum_node_status_1_2);
+PG_FUNCTION_INFO_V1(quorum_node_status_1_5);
 PG_FUNCTION_INFO_V1(quorum_log_entries);
 PG_FUNCTION_INFO_V1(quorum_last_conflicts);
 
@@ -58,7 +60,7 @@ find_member(const NodeStatus *status, uint32 node_id)
 /* ---- quorum.status ---- */
 
 static void
-put_member_status(RowBuilder *row, const NodeIdentity *identity, const NodeStatus *status)
+put_member_status(RowBuilder *row, const NodeIdentity *identity, const NodeStatus *status, Tolerance tolerance)
 {
 	const MemberState *leader = find_member(status, status->leader_id);
 
@@ -67,9 +69,9 @@ put_member_status(RowBuilder *row, const NodeIdentity *identity, const NodeStatu
 	put_text(row, leader ? leader->node_name : NULL);
 	put_text(row, status->ballot_round == 0 ? NULL
 			 : psprintf(UINT64_FORMAT ".%u", status->ballot_round, status->ballot_node_id));
-	put(row, BoolGetDatum(status->has_quorum));
+	put(row, BoolGetDatum(tolerance.has_quorum));
 	put(row, Int32GetDatum(status->voter_count));
-	put(row, Int32GetDatum(status->voters_reachable));
+	put(row, Int32GetDatum(tolerance.voters_reachable));
 	put(row, Int32GetDatum(status->quorum_size));
 	put_uint64(row, turn_chosen_index());
 	if (turn_is_initialised())
@@ -79,9 +81,10 @@ put_member_status(RowBuilder *row, const NodeIdentity *identity, const NodeStatu
 }
 
 /* The columns of extension 1.0. */
-static void
+static Tolerance
 put_node_status(RowBuilder *row)
 {
+	Tolerance	tolerance;
 	NodeIdentity identity;
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	char		last_error[sizeof(QuorumShmem->last_error)];
@@ -90,8 +93,9 @@ put_node_status(RowBuilder *row)
 	own_last_error(last_error, sizeof(last_error));
 	shmem_get_identity(&identity);
 	shmem_get_status(status);
+	tolerance = tolerance_of(status);
 	if (identity.node_id != 0)
-		put_member_status(row, &identity, status);
+		put_member_status(row, &identity, status, tolerance);
 	else
 	{
 		put_null(row);
@@ -103,6 +107,7 @@ put_node_status(RowBuilder *row)
 			put_null(row);
 	}
 	put_foreign_text(row, last_error);
+	return tolerance;
 }
 
 Datum
@@ -116,21 +121,19 @@ quorum_node_status(PG_FUNCTION_ARGS)
 
 /* 0: there is one, or this instance is in no cluster. */
 static TimestampTz
-no_quorum_since(void)
+no_quorum_since(Tolerance tolerance)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-
-	shmem_get_status(status);
-	if (shmem_node_id() == 0 || status->has_quorum)
+	if (shmem_node_id() == 0 || tolerance.has_quorum)
 		return 0;
 	return QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since : workers_since();
 }
 
 /* The columns of extension 1.1. */
-static void
+static Tolerance
 put_node_status_1_1(RowBuilder *row)
 {
-	put_node_status(row);
+	Tolerance	tolerance = put_node_status(row);
+
 	if (log_format_in_force() != 0)
 	{
 		put(row, Int32GetDatum(log_format_in_force()));
@@ -141,8 +144,9 @@ put_node_status_1_1(RowBuilder *row)
 		put_null(row);
 		put_null(row);
 	}
-	put_time(row, no_quorum_since());
+	put_time(row, no_quorum_since(tolerance));
 	put_time(row, QuorumShmem->consensus_seen_at);
+	return tolerance;
 }
 
 Datum
@@ -175,16 +179,37 @@ put_flow_control(RowBuilder *row)
 		put_uint64(row, (uint64) rate);
 }
 
+static Tolerance
+put_node_status_1_2(RowBuilder *row)
+{
+	Tolerance	tolerance = put_node_status_1_1(row);
+
+	put_foreign_text(row, resync_state_text());
+	put_text(row, failover_problem());
+	put_uint64(row, xid_floor_lag());
+	put_flow_control(row);
+	return tolerance;
+}
+
 Datum
 quorum_node_status_1_2(PG_FUNCTION_ARGS)
 {
 	RowBuilder	row = {0};
 
-	put_node_status_1_1(&row);
-	put_foreign_text(&row, resync_state_text());
-	put_text(&row, failover_problem());
-	put_uint64(&row, xid_floor_lag());
-	put_flow_control(&row);
+	put_node_status_1_2(&row);
+	return row_datum(fcinfo, &row);
+}
+
+Datum
+quorum_node_status_1_5(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+	Tolerance	tolerance = put_node_status_1_2(&row);
+
+	if (shmem_node_id() != 0)
+		put(&row, Int32GetDatum(tolerance.failures_tolerated));
+	else
+		put_null(&row);
 	return row_datum(fcinfo, &row);
 }
 

@@ -25,7 +25,7 @@ sub shows
 sub reported
 {
 	my ($node, $problem, $expected, $name) = @_;
-	my $query = sprintf(q{SELECT detail FROM quorum.problems WHERE node_name = '%s' AND problem = '%s'}, $node->name, $problem);
+	my $query = sprintf(q{SELECT detail FROM quorum.node_problems() WHERE node_name = '%s' AND problem = '%s'}, $node->name, $problem);
 	return shows($n1, $query, $expected, $name);
 }
 
@@ -111,20 +111,20 @@ set_rules($n3, $ldap, @exception, @rules);
 $n3->reload;
 $n1->sql(qq{SELECT quorum.set_login_rule('$_->[0]', '$_->[1]')}, dbname => $n1->sql('SHOW quorum.database'))
   foreach [ 'staff', $ldap ], [ 'intern', 'host all intern 10.3.0.0/16 scram-sha-256' ];
-shows($n1, 'SELECT node_name, problem, detail FROM quorum.problems', '', 'the remedies end all reports');
+shows($n1, 'SELECT node_name, problem, detail FROM quorum.node_problems()', '', 'the remedies end all reports');
 
 # ---- a node's own value beside a stored one
 $n2->sql($_) foreach q{ALTER SYSTEM SET enable_seqscan = 'true'}, q{ALTER SYSTEM SET bytea_output = escape}, 'SELECT pg_reload_conf()';
 reported($n2, 'stored_config_differs', q{bytea_output = 'escape' (stored: 'hex')}, 'another spelling does not hide a stored value');
 $n2->sql($_) foreach 'ALTER SYSTEM RESET bytea_output', 'SELECT pg_reload_conf()';
-shows($n1, 'SELECT node_name, problem, detail FROM quorum.problems', '', 'removing the value ends the report');
+shows($n1, 'SELECT node_name, problem, detail FROM quorum.node_problems()', '', 'removing the value ends the report');
 
 # ---- a rolling restart that has not reached the leader
 $_->append_conf('postgresql.conf', "max_locks_per_transaction = 32\ntrack_commit_timestamp = on") foreach $n1, $n2;
 $n1->reload;
 $n2->append_conf('postgresql.conf', "xmloption = document\ntrack_io_timing = on");    # the restart drops its options
 $n2->restart;
-shows($n1, 'SELECT node_name, problem FROM quorum.problems ORDER BY 1, 2', "n1|restart_pending\nn2|settings_differ",
+shows($n1, 'SELECT node_name, problem FROM quorum.node_problems() ORDER BY 1, 2', "n1|restart_pending\nn2|settings_differ",
 	'a follower that has restarted first has no lower limit or other setting');
 
 done_testing();

@@ -63,7 +63,7 @@ sub run_pg_upgrade
 sub reported
 {
 	my ($expected, $name) = @_;
-	my $query = q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.problems};
+	my $query = q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.node_problems()};
 	my $shown;
 	eval {
 		QuorumCluster::wait_until($name, sub { !grep { ($shown = $_->sql($query)) ne $expected } $cluster->awake_nodes }, 120);

@@ -19,7 +19,7 @@ sub reported
 {
 	my ($expected, $name) = @_;
 	my $shown;
-	my $query = q{SELECT string_agg(concat_ws(' ', node_name, problem, detail), '; ') FROM quorum.problems};
+	my $query = q{SELECT string_agg(concat_ws(' ', node_name, problem, detail), '; ') FROM quorum.node_problems()};
 	foreach my $node ($cluster->awake_nodes)
 	{
 		eval { QuorumCluster::wait_until($name, sub { ($shown = $node->sql($query)) eq $expected }, 30) } or last;
@@ -59,7 +59,7 @@ with_lines(
 	"shared_buffers = 48MB\ndefault_tablespace = 'elsewhere'",
 	sub {
 		reported('n2 restart_pending shared_buffers', 'a change that needs a restart');
-		like($n1->sql('SELECT remedy FROM quorum.problems'), qr/^Restart the server/, 'with its remedy');
+		like($n1->sql('SELECT remedy FROM quorum.node_problems()'), qr/^Restart the server/, 'with its remedy');
 		is($n1->sql('SELECT node_name, problems, trouble FROM quorum.nodes WHERE problems IS NOT NULL'),
 			'n2|{restart_pending}|', 'quorum.nodes names it, but not as trouble');
 		$monitoring->wait_for_pending('QuorumNodeHasProblem', 'n2') if $monitoring;

@@ -30,7 +30,7 @@ sub shows
 sub reported
 {
 	my ($columns, @rest) = @_;
-	return shows($n3, "SELECT concat_ws(' ', node_name, $columns) FROM quorum.problems ORDER BY 1", @rest);
+	return shows($n3, "SELECT concat_ws(' ', node_name, $columns) FROM quorum.node_problems() ORDER BY 1", @rest);
 }
 
 sub leads { return shows($n3, 'SELECT leader_name FROM quorum.status', @_); }
@@ -59,7 +59,7 @@ leads('n3', 'a leader that admits no client switches over, to the node without p
 shows($n3, q{SELECT trouble, last_error FROM quorum.nodes WHERE node_name = 'n1'},
 	'impaired|the node admits no client: the postmaster does not accept connections', 'quorum.nodes says why');
 kill('CONT', $n1->{_pid});
-is($n3->sql(q{SELECT count(*) FROM quorum.problems WHERE node_name = 'n3'}), 0, 'other differences are not reported');
+is($n3->sql(q{SELECT count(*) FROM quorum.node_problems() WHERE node_name = 'n3'}), 0, 'other differences are not reported');
 $cluster->switch_over($n1);
 truncate($n2->data_dir . "/$_", $size{$_}) or die "$_: $!" foreach keys %size;
 reported('problem', "n2 limit_is_lower\nn2 login_rules_differ\nn2 restart_pending\nn2 settings_differ", 'an edit is noticed');

@@ -19,7 +19,7 @@ my $cluster = QuorumCluster->new(nodes => 3, namespaces => 1, writes => 'leader'
 	conf => "quorum.election_timeout = '2s'\nquorum.log_level = log");
 my ($leader, $sick, $healthy) = $cluster->nodes;
 my $locally = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local';};
-my $rows = q{SELECT concat_ws(' ', node_name, problem, detail, '/', remedy) FROM quorum.problems};
+my $rows = q{SELECT concat_ws(' ', node_name, problem, detail, '/', remedy) FROM quorum.node_problems()};
 
 $cluster->switch_over($leader);
 $leader->sql(q{CREATE EXTENSION citext;

@@ -156,7 +156,7 @@ $r2->ctl_is([ 'join', $r2->as_node, '--via', $via, '--log', $r2->{log}, '--set',
 	0, qr/r2 is a learner/, 'another machine joins with the present password');
 $r1->sql('SET ROLE shop; INSERT INTO ledger VALUES (3)', 'shop');
 is($r2->sql('SELECT count(*) FROM ledger', 'shop'), 3, 'and receives the writes to a second database');
-wait_for($r1, q{string_agg(node_name || ' ' || problem, ', ') = 'r1 not_archiving' FROM quorum.problems});
+wait_for($r1, q{string_agg(node_name || ' ' || problem, ', ') = 'r1 not_archiving' FROM quorum.node_problems()});
 $r1->ctl_is($command, 3, qr/belongs to node "r1"/, 'now the node is refused like any member');
 Lifecycle::stop($_) foreach $r2, $r1;
 $r1->ctl_is($command, 3, qr/belongs to node "r1"/, 'also when it is stopped');

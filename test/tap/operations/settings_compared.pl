@@ -17,7 +17,7 @@ $cluster->switch_over($n1);
 sub reported
 {
 	my ($expected, $name) = @_;
-	my $query = q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.problems ORDER BY 1};
+	my $query = q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.node_problems() ORDER BY 1};
 	my $shown;
 	eval { QuorumCluster::wait_until($name, sub { ($shown = $n1->sql($query)) eq $expected }, 90) };
 	return is($shown, $expected, $name);
@@ -52,7 +52,7 @@ my @many = map { "app.one_of_very_many_settings_$_ = 1" } 100 .. 199;
 configure($_, @many) foreach $cluster->nodes;
 configure($n3, 'app.one_of_very_many_settings_199 = 2');
 QuorumCluster::wait_until('the report of n3',
-	sub { $n1->sql(q{SELECT detail FROM quorum.problems WHERE node_name = 'n3'}) eq '...' }, 90);
+	sub { $n1->sql(q{SELECT detail FROM quorum.node_problems() WHERE node_name = 'n3'}) eq '...' }, 90);
 pass('settings that do not fit into a report are compared together');
 
 configure($n2, 'quorum.leader_priority = 1');

@@ -23,7 +23,7 @@ $old->sql('SELECT quorum.replicate_database()', timeout => 120);
 $cluster->wait_applied;
 
 my $set_security = q{SET quorum.ddl = 'local'; UPDATE pg_class SET relrowsecurity = %s WHERE relname = 't'};
-my $problems = 'SELECT node_name, problem, detail FROM quorum.problems';
+my $problems = 'SELECT node_name, problem, detail FROM quorum.node_problems()';
 $n3->sql(sprintf($set_security, 'true'));
 like($n3->sql(q{SELECT * FROM quorum.verify_schema() WHERE node_name = 'n1'}), qr/^n1\|differs\|table public.t\|row security/,
 	'verify_schema() compares with the old node');
@@ -44,6 +44,6 @@ is($old->sql($problems), '', 'the old node skips the kind of problem that it doe
 is($old->sql(q{SELECT trouble IS NULL AND reported_at > now() - interval '10s' FROM quorum.nodes WHERE node_name = 'n3'}),
 	't', 'and reads the rest of the report');
 $n3->sql(sprintf($set_security, 'false'));
-ok($n2->poll_query_until('postgres', 'SELECT count(*) = 0 FROM quorum.problems'), 'the report ends');
+ok($n2->poll_query_until('postgres', 'SELECT count(*) = 0 FROM quorum.node_problems()'), 'the report ends');
 
 done_testing();
