@@ -57,6 +57,59 @@ COMMENT ON COLUMN quorum.table_health.quarantined_index IS
 	'the check that found it to differ; NULL: it is not quarantined';
 COMMENT ON COLUMN quorum.table_health.quarantined_at IS 'when that was';
 
+/* ---- suspended tables ---- */
+
+CREATE TABLE quorum.suspended_table
+(
+	table_id        bigint PRIMARY KEY,
+	relation        regclass NOT NULL,
+	schema_name     name NOT NULL,
+	table_name      name NOT NULL,
+	newest_oid      oid NOT NULL,
+	shared_checksum text NOT NULL,
+	own_checksum    text NOT NULL
+);
+REVOKE ALL ON quorum.suspended_table FROM PUBLIC;
+COMMENT ON TABLE quorum.suspended_table IS
+	'internal: the tables that are suspended on this node; never write to it';
+COMMENT ON COLUMN quorum.suspended_table.table_id IS 'the number that the table had in the log';
+COMMENT ON COLUMN quorum.suspended_table.relation IS 'the table, which may have been dropped since';
+COMMENT ON COLUMN quorum.suspended_table.schema_name IS 'its schema at the suspension';
+COMMENT ON COLUMN quorum.suspended_table.table_name IS 'its name at the suspension';
+COMMENT ON COLUMN quorum.suspended_table.newest_oid IS 'objects with a later OID were created since';
+COMMENT ON COLUMN quorum.suspended_table.shared_checksum IS 'of the cluster''s rows at the suspension';
+COMMENT ON COLUMN quorum.suspended_table.own_checksum IS
+	'of this node''s rows then, which are older if it learned of the suspension in a resync';
+
+CREATE TABLE quorum.suspended_key
+(
+	relation regclass NOT NULL,
+	key_hash bigint NOT NULL
+);
+CREATE INDEX ON quorum.suspended_key (relation, key_hash);
+REVOKE ALL ON quorum.suspended_key FROM PUBLIC;
+COMMENT ON TABLE quorum.suspended_key IS
+	'internal: the rows that existed at the suspension, and so are the same rows on all nodes';
+COMMENT ON COLUMN quorum.suspended_key.relation IS 'the suspended table';
+COMMENT ON COLUMN quorum.suspended_key.key_hash IS 'a hash of the row''s primary key';
+
+CREATE FUNCTION quorum.suspend_tables() RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_suspend_tables' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.suspend_tables() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.suspend_tables() TO quorum_admin;
+COMMENT ON FUNCTION quorum.suspend_tables() IS
+	'freezes the marked tables on all nodes, so that an application can upgrade each copy';
+
+CREATE FUNCTION quorum.resume_tables(overwrite boolean DEFAULT false) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_resume_tables' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.resume_tables(bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.resume_tables(bool) TO quorum_admin;
+COMMENT ON FUNCTION quorum.resume_tables(bool) IS
+	'shares the suspended tables again; with overwrite, upgraded copies that have other rows get '
+	'those of this node';
+
+/* ---- the view ---- */
+
 CREATE VIEW quorum.tables AS
 	SELECT r.schema_name, r.table_name,
 		   CASE WHEN h.quarantined_index IS NOT NULL THEN 'quarantined'
@@ -68,7 +121,10 @@ CREATE VIEW quorum.tables AS
 	FROM quorum.replicated_table r
 		 LEFT JOIN pg_catalog.pg_class c ON c.oid = r.relation
 		 LEFT JOIN quorum.table_health h ON h.table_id = r.table_id
-		 LEFT JOIN quorum.node_members() m ON m.node_id = r.origin_node;
+		 LEFT JOIN quorum.node_members() m ON m.node_id = r.origin_node
+	UNION ALL
+	SELECT s.schema_name, s.table_name, 'suspended', NULL, NULL, NULL, NULL, s.table_id
+	FROM quorum.suspended_table s;
 REVOKE ALL ON quorum.tables FROM PUBLIC;
 GRANT SELECT ON quorum.tables TO PUBLIC;
 COMMENT ON VIEW quorum.tables IS 'the replicated tables';
@@ -76,7 +132,8 @@ COMMENT ON COLUMN quorum.tables.schema_name IS 'schema of the table when it was 
 COMMENT ON COLUMN quorum.tables.table_name IS 'name of the table when it was replicated';
 COMMENT ON COLUMN quorum.tables.state IS
 	'copying: quorum.replicate() is sending its rows, or was interrupted; active: each write '
-	'needs a quorum; quarantined: active, but this node''s rows differ from a majority''s';
+	'needs a quorum; quarantined: active, but this node''s rows differ from a majority''s; '
+	'suspended: read-only until quorum.resume_tables()';
 COMMENT ON COLUMN quorum.tables.row_count IS 'rows that it had when it became active';
 COMMENT ON COLUMN quorum.tables.estimated_rows IS
 	'the planner''s estimate of the rows that it has now; NULL before the first ANALYZE';

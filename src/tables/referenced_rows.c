@@ -29,6 +29,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/node/shmem.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
@@ -40,6 +41,9 @@
 #include "tables/referenced_rows.h"
 
 #define REASSIGNED "local rows would reference other rows than before"
+
+/* In place of a column's hash: the row is the same on all nodes, whatever values an upgrade has given it. */
+#define SAME_ROW PG_UINT64_MAX
 
 /* The hashes of one row: of the referenced key, of the whole row, and of each of `columns`. */
 enum
@@ -147,7 +151,10 @@ columns_of(Relation table, bool only_unique)
 
 /* ---- the old rows ---- */
 
-/* Returns a query for the referenced rows' TIDs, with the key's own operators.  Sets references->key. */
+/*
+ * Returns a query for the referenced rows' TIDs, with the key's own operators, and for whether each was shared
+ * until a suspension.  Sets references->key.
+ */
 static char *
 query_for(References *references, Relation table, HeapTuple constraint)
 {
@@ -159,8 +166,8 @@ query_for(References *references, Relation table, HeapTuple constraint)
 
 	DeconstructFkConstraintRow(constraint, &count, from, to, operators, NULL, NULL, NULL, NULL);
 	initStringInfo(&query);
-	appendStringInfo(&query, "SELECT ctid FROM ONLY %s AS p WHERE EXISTS (SELECT FROM %s %s AS f",
-					 qualified_name_of(references->relid),
+	appendStringInfo(&query, "SELECT ctid, %s FROM ONLY %s AS p WHERE EXISTS (SELECT FROM %s %s AS f",
+					 suspended_table_had_row(references->relid, "p"), qualified_name_of(references->relid),
 					 get_rel_relkind(references->referencing) == RELKIND_RELATION ? "ONLY" : "",
 					 references->referencing_name);
 	for (int i = 0; i < count; i++)
@@ -204,7 +211,8 @@ hash_old_rows(References *references, Relation table, const char *query)
 		hashes[OF_KEY] = hash_key(slot, references->key);
 		hashes[OF_ROW] = row_hash(bytes.data, bytes.len).low;
 		for (int i = 0; i < list_length(references->columns); i++)
-			hashes[OF_COLUMNS + i] = hash_column(slot, list_nth_int(references->columns, i));
+			hashes[OF_COLUMNS + i] = sql_text(&tids, row, 1)[0] == 't' ? SAME_ROW :
+				hash_column(slot, list_nth_int(references->columns, i));
 		MemoryContextSwitchTo(old_context);
 		MemoryContextReset(scratch);
 	}
@@ -282,7 +290,8 @@ compare_row(void *context, const TableRow *row)
 	{
 		int			column = list_nth_int(old->columns, i);
 
-		is_other |= list_member_int(old->unique, column) && hash_column(row->slot, column) != hashes[OF_COLUMNS + i];
+		is_other |= list_member_int(old->unique, column) && hashes[OF_COLUMNS + i] != SAME_ROW &&
+			hash_column(row->slot, column) != hashes[OF_COLUMNS + i];
 	}
 	if (is_other)
 		comparison->reassigned++;

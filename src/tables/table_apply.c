@@ -236,7 +236,7 @@ forget_table(const ReplicatedTable *table, bool leaves_copy)
 		undo_copy(relid, was_here);
 	else if (is_active && leaves_copy &&
 			 !(relation_has_replicated_schema(relid) && OidIsValid(getExtensionOfObject(RelationRelationId, relid))))
-		replicated_table_leave_copy(relid);
+		replicated_table_leave_copy(relid, "copy");
 }
 
 /* What an attempt left that did not come to its end. */

@@ -1,5 +1,6 @@
-# An Alembic project and a Django project, each with local and shared tables, follow docs/MARKED-TABLES.md
-# on three servers.  The files of test/application/marked say by their names which release brings them:
+# An Alembic project and a Django project, each with local and shared tables, run each shared migration once
+# on three servers.  Alembic follows docs/MARKED-TABLES.md.  The files of test/application/marked say by their
+# names which release brings them:
 # release 1 runs on independent servers, release 2 marks the tables, and release 3 migrates them while n3
 # is down.  That node catches up from the log in one round, and by a resync in the other.
 # test/run/check-marked-migrations installs the tools.
@@ -22,6 +23,23 @@ my $grant = Manual->new('docs/MARKED-TABLES.md', 'marked_tables_manual')->block(
 my $sources = "$FindBin::Bin/marked";
 my $tools = "$ENV{TESTDIR}/build/marked_migrations";
 my $project;
+
+# Django has one history for each database alias, so a second alias finds a shared history in another schema.
+my $router = <<'PYTHON';
+DATABASES["default"]["OPTIONS"] = {"options": "-c search_path=public,shared"}
+DATABASES["shared"] = {**DATABASES["default"], "OPTIONS": {"options": "-c search_path=shared,public"}}
+
+class SharedRouter:
+    def allow_migrate(self, db, app_label, **hints):
+        return (db == "shared") == (app_label == "catalog")
+
+DATABASE_ROUTERS = [SharedRouter()]
+PYTHON
+my $shared_history = <<'SQL';
+CREATE TABLE shared.django_migrations (LIKE public.django_migrations INCLUDING ALL);
+INSERT INTO shared.django_migrations (app, name, applied) SELECT app, name, applied FROM public.django_migrations;
+SELECT quorum.replicate_tables('{catalog_product, shared.django_migrations}');
+SQL
 
 sub check_out
 {
@@ -54,7 +72,8 @@ sub run_on
 sub migrate
 {
 	my ($node) = @_;
-	run_on($node, $page->block($_)) foreach qr/^alembic/, qr/manage\.py migrate/;
+	run_on($node, $page->block(qr/^alembic/));
+	run_on($node, "python3 manage.py migrate --database shared\npython3 manage.py migrate");
 	return;
 }
 
@@ -64,9 +83,9 @@ sub mark_tables
 	make_path("$project/shared/versions");
 	append_to_file("$project/shared/versions/r2_mark.py",
 		qq{from alembic import op\nrevision = "mark"\ndown_revision = None\n} . $page->block(qr/^def upgrade/));
-	append_to_file("$project/settings.py", $page->block(qr/SharedRouter/));
+	append_to_file("$project/settings.py", $router);
 	$_->sql('CREATE SCHEMA shared AUTHORIZATION app') foreach $cluster->nodes;
-	($cluster->nodes)[0]->sql("SET ROLE app;\n" . $page->block(qr/CREATE TABLE shared/), timeout => 120);
+	($cluster->nodes)[0]->sql("SET ROLE app;\n$shared_history", timeout => 120);
 	foreach my $node ($cluster->nodes)
 	{
 		$cluster->wait_applied;
@@ -161,7 +180,8 @@ foreach my $round ('resync', 'log')
 	migrate($n3);
 
 	my $address_of_n2 = '-h ' . $n2->host . ' -p ' . $n2->port;
-	run_on($_, $page->block(qr/^pg_dump/) =~ s/-h 10\.0\.0\.2/$address_of_n2/r) foreach $n1, $n3;
+	run_on($_, "pg_dump $address_of_n2 --schema-only -t '*.catalog_*' | sed -n 's/^CREATE INDEX/& IF NOT EXISTS/p' | psql")
+	  foreach $n1, $n3;
 	run_on($_, "python3 manage.py shell -c 'import sell'") foreach $cluster->nodes;
 	assert_migrated($cluster, $round);
 	$cluster->cleanup;

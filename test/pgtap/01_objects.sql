@@ -9,7 +9,8 @@ SELECT has_role('quorum_peer');
 SELECT has_role('quorum_client');
 
 SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health',
-	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl']);
+	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl',
+	'suspended_table', 'suspended_key']);
 SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
 	'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'unreplicated_objects', 'subscriptions', 'locks', 'messages', 'settings', 'configuration']);
 SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'node_snapshot', 'node_token_memory', 'token_samples', 'instance_id', 'table_shape', 'table_definition',
@@ -17,7 +18,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'rejoin_cluster', 'release_server', 'hold_definition',
 	'local_data', 'node_identity',
-	'replicate_tables', 'check_marking',
+	'replicate_tables', 'check_marking', 'suspend_tables', 'resume_tables',
 	'login_files',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',

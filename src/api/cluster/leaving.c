@@ -35,6 +35,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/former_member.h"
 #include "base/node/member_config.h"
@@ -329,6 +330,7 @@ forget_tables(void)
 	}
 	database_capture_set_complete(false);	/* also if the list has been lost */
 	replicated_tables_visit(forget_table);
+	suspended_tables_release_all();
 	adoption_cancel();
 	adoption_set_index(0);
 	table_history_replace(NIL);

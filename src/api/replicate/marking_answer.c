@@ -9,8 +9,8 @@
  *
  * Must never change anything: all that is tried is rolled back.
  *
- * Locks: SHARE ROW EXCLUSIVE on the copies, or EXCLUSIVE if their rows will be replaced; what the tables
- * need (table_needs.h); briefly, those of table_incoming.c.
+ * Locks: SHARE ROW EXCLUSIVE on the copies, or EXCLUSIVE if their rows will be replaced, or ACCESS
+ * EXCLUSIVE if they are resumed; what the tables need (table_needs.h); briefly, those of table_incoming.c.
  */
 #include "postgres.h"
 
@@ -37,6 +37,7 @@
 #include "log/sequences/sequences.h"
 #include "schema/locks/held_tables.h"
 #include "schema/locks/remote_waits.h"
+#include "schema/single_tables/suspension.h"
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
 #include "tables/referenced_rows.h"
@@ -89,16 +90,15 @@ table_access(Oid relid)
 }
 
 static List *
-read_request(const bytea *request)
+read_request(const bytea *request, Marking *marking)
 {
 	List	   *findings = NIL;
 	WriteSetReader reader;
-	Marking		marking;
 	ListCell   *cell;
 
 	writeset_read_rows_begin(&reader, VARDATA_ANY(request), VARSIZE_ANY_EXHDR(request));
-	marking = marking_read(&reader);
-	foreach(cell, marking.tables)
+	*marking = marking_read(&reader);
+	foreach(cell, marking->tables)
 	{
 		const NewTable *table = lfirst(cell);
 		Finding    *finding = palloc0(sizeof(Finding));
@@ -106,7 +106,7 @@ read_request(const bytea *request)
 		finding->table = (IncomingTable) {table->schema_name, table->table_name,
 			writeset_read_text(&reader), table->definition};
 		finding->origin_sum = table->sum;
-		finding->overwrite = marking.overwrite;
+		finding->overwrite = marking->overwrite;
 		findings = lappend(findings, finding);
 	}
 	return findings;
@@ -328,13 +328,14 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 	int			origin_timeout_ms = PG_GETARG_INT32(1);
 	int			timeout_ms = origin_timeout_ms > 0 ? origin_timeout_ms : LOCK_TIMEOUT_MS;
 	int			level = NewGUCNestLevel();
+	Marking		marking;
 	List	   *findings;
 	List	   *copies;
 	ListCell   *cell;
 
 	require_shared_state();
 	InitMaterializedSRF(fcinfo, 0);
-	findings = read_request(PG_GETARG_BYTEA_PP(2));
+	findings = read_request(PG_GETARG_BYTEA_PP(2), &marking);
 	(void) set_config_option("lock_timeout", psprintf("%d", timeout_ms),
 							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 
@@ -346,6 +347,10 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare existing tables while the apply worker is not running"),
 				 errhint("See quorum.nodes for the state of the nodes, and retry.")));
+
+	/* Reads of a suspended table ask nobody, and would miss the first writes after the resumption. */
+	foreach(cell, marking.resumes ? copies : NIL)
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
 	foreach(cell, findings)
 		table_needs_hold(((Finding *) lfirst(cell))->needs);
 	examine_definitions(findings, origin_id, timeout_ms);
@@ -355,6 +360,10 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 
 		if (finding->refusal == NULL && finding->has_rows && !list_member_oid(copies, finding->copy))
 			finding->refusal = pstrdup("The table was created or changed there during the comparison.");
+		if (marking.resumes && finding->refusal == NULL && list_member_oid(copies, finding->copy))
+			finding->refusal = suspension_unchanged_rows(finding->copy, &finding->origin_sum);
+		if (marking.resumes && finding->refusal == NULL && foreach_current_index(cell) == 0)
+			finding->refusal = suspension_other_tables(&marking);
 		put_answer((ReturnSetInfo *) fcinfo->resultinfo, finding, copies);
 	}
 	AtEOXact_GUC(true, level);

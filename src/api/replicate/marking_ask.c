@@ -204,9 +204,10 @@ missing_objects(const Answer *answer)
 }
 
 static void
-report_refusals(const List *answers, bool overwrite)
+report_refusals(const List *answers, const Marking *marking)
 {
 	const Answer *first = NULL;
+	const Answer *refused = NULL;	/* the first for another reason than its rows */
 	bool		rows_differ = false;
 	bool		reassigns = false;
 	bool		lacks_objects = false;
@@ -220,7 +221,9 @@ report_refusals(const List *answers, bool overwrite)
 		const char *reason = answer->columns[ANSWER_REFUSAL];
 		const char *missing = reason != NULL && !has_copy(answer) ? missing_objects(answer) : NULL;
 
-		if (reason == NULL && answer->columns[ANSWER_BUCKETS] != NULL && !overwrite)
+		if (reason != NULL && refused == NULL)
+			refused = answer;
+		if (reason == NULL && answer->columns[ANSWER_BUCKETS] != NULL && !marking->overwrite)
 		{
 			reason = describe_rows(answer);
 			rows_differ = true;
@@ -239,6 +242,16 @@ report_refusals(const List *answers, bool overwrite)
 		lacks_objects |= missing != NULL;
 		first = first != NULL ? first : answer;
 	}
+	if (first != NULL && marking->resumes)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 refused != NULL ? errmsg("node \"%s\" is not upgraded yet, or not like this node", refused->node->name) :
+				 errmsg("the rows of table \"%s\" differ on node \"%s\"", first->table->table_name, first->node->name),
+				 errdetail_internal("%s", detail.data),
+				 refused != NULL ? errhint("Run the same upgrade on every node, with quorum.ddl set to \"local\".") :
+				 reassigns ? errhint(RENUMBER_HINT) :
+				 errhint("If all nodes are upgraded, call quorum.resume_tables(overwrite => true). "
+						 "That replaces the rows of the other nodes with this node's.")));
 	if (first != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -336,7 +349,7 @@ marking_ask_nodes(const List *nodes, const Marking *marking, const List *relids)
 	remote_waits_announce();
 	foreach(cell, nodes)
 		answers = list_concat(answers, ask_node(lfirst(cell), request, marking, relids));
-	report_refusals(answers, marking->overwrite);
+	report_refusals(answers, marking);
 	foreach(cell, answers)
 		check_same_types(((Answer *) lfirst(cell))->node, ((Answer *) lfirst(cell))->relid);
 	foreach(cell, answers)

@@ -37,12 +37,14 @@
 #include "utils/rel.h"
 
 #include "api/replicate/marking_check.h"
+#include "api/replicate/replicate.h"
 #include "api/replicate/table_check.h"
 #include "api/replicate/table_copy.h"
 #include "api/replicate/table_needs.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
@@ -72,7 +74,7 @@ PG_FUNCTION_INFO_V1(quorum_unreplicate);
 /* ---- checks ---- */
 
 /* Before the lock is asked for, so that nobody who may not replicate a table can hold up its writers. */
-static void
+void
 check_caller_may_replicate(Oid relation_id)
 {
 	Oid			admin = get_role_oid("quorum_admin", true);
@@ -276,16 +278,34 @@ reach_members(bool for_our_table)
 	return nodes;
 }
 
-/* The first of the nodes that lacks quorum.check_marking(), or NULL. */
+/* The first of the nodes whose extension is older, or NULL.  quorum.check_marking() came with 1.4. */
 static const ReachedNode *
-node_with_old_extension(const List *nodes)
+node_with_old_extension(const List *nodes, const char *version)
 {
 	ListCell   *cell;
 
 	foreach(cell, nodes)
-		if (!peer_extension_is_at_least(((ReachedNode *) lfirst(cell))->peer, "1.4"))
+		if (!peer_extension_is_at_least(((ReachedNode *) lfirst(cell))->peer, version))
 			return lfirst(cell);
 	return NULL;
+}
+
+static void
+require_extension(const List *nodes, const char *version, const char *function)
+{
+	const ReachedNode *old_node = node_with_old_extension(nodes, version);
+
+	if (old_node != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the extension on node \"%s\" is too old for %s", old_node->name, function),
+				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node.")));
+}
+
+void
+require_extension_on_members(const char *version, const char *function)
+{
+	require_extension(reach_members(false), version, function);
 }
 
 /* ---- replicate ---- */
@@ -389,7 +409,7 @@ is_our_table(Oid relation_id)
 
 /* Locks and checks the tables, and describes each by a NewTable. */
 static List *
-prepare_tables(const List *relation_ids, uint32 own_node_id)
+prepare_tables(const List *relation_ids, uint32 own_node_id, bool resumes)
 {
 	List	   *tables = NIL;
 	ListCell   *cell;
@@ -406,6 +426,11 @@ prepare_tables(const List *relation_ids, uint32 own_node_id)
 		if (log_format_in_force() >= LOG_FORMAT_CHUNKS)
 			table_copy_reserve_name(relation, table->table_id);
 		check_not_replicated(relation, own_node_id);
+		if (!resumes && relation_is_suspended(lfirst_oid(cell)))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("table \"%s\" is suspended", RelationGetRelationName(relation)),
+					 errhint("Call quorum.resume_tables().")));
 		check_table_is_replicable(relation, relation_ids);
 		table->schema_name = get_namespace_name(RelationGetNamespace(relation));
 		table->table_name = pstrdup(RelationGetRelationName(relation));
@@ -490,11 +515,11 @@ quorum_replicate(PG_FUNCTION_ARGS)
 	gate_check_may_write();
 	format = log_format_in_force();
 	base = turn_applied_index();
-	marking.tables = prepare_tables(relation_ids, identity.node_id);
+	marking.tables = prepare_tables(relation_ids, identity.node_id, false);
 	nodes = reach_members(is_our_table(relation_id));
 	if (format >= LOG_FORMAT_MARKING && !is_our_table(relation_id) &&
 		internal_query_value("SELECT to_regproc('quorum.check_marking')", 0, NULL, NULL) != NULL &&
-		node_with_old_extension(nodes) == NULL)
+		node_with_old_extension(nodes, "1.4") == NULL)
 		mark_together(nodes, &marking, relation_ids);
 	else
 		mark_alone(nodes, linitial(marking.tables), relation_id, format >= LOG_FORMAT_CHUNKS, base);
@@ -526,14 +551,22 @@ read_relation_ids(ArrayType *array)
 	return relation_ids;
 }
 
+void
+replicate_together(const List *relation_ids, Marking *marking)
+{
+	List	   *nodes;
+
+	marking->tables = prepare_tables(relation_ids, shmem_node_id(), marking->resumes);
+	nodes = reach_members(false);
+	require_extension(nodes, "1.4", "quorum.replicate_tables()");
+	mark_together(nodes, marking, relation_ids);
+}
+
 Datum
 quorum_replicate_tables(PG_FUNCTION_ARGS)
 {
 	NodeIdentity identity;
 	List	   *relation_ids;
-	Marking		marking;
-	List	   *nodes;
-	const ReachedNode *old_node;
 
 	if (PG_ARGISNULL(0) || PG_ARGISNULL(1) || array_contains_nulls(PG_GETARG_ARRAYTYPE_P(0)))
 		ereport(ERROR,
@@ -545,38 +578,11 @@ quorum_replicate_tables(PG_FUNCTION_ARGS)
 	require_log_format(LOG_FORMAT_MARKING, "does not support quorum.replicate_tables()");
 	if (relation_ids == NIL)
 		PG_RETURN_VOID();
-	marking = (Marking) {.overwrite = PG_GETARG_BOOL(1), .tables = prepare_tables(relation_ids, identity.node_id)};
-	nodes = reach_members(false);
-	old_node = node_with_old_extension(nodes);
-	if (old_node != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the extension on node \"%s\" is too old for quorum.replicate_tables()", old_node->name),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node.")));
-	mark_together(nodes, &marking, relation_ids);
+	replicate_together(relation_ids, &(Marking) {.overwrite = PG_GETARG_BOOL(1)});
 	PG_RETURN_VOID();
 }
 
 /* ---- unreplicate ---- */
-
-/* A replicated table that references this one could no longer be checked. */
-static void
-check_no_replicated_dependents(Relation relation)
-{
-	Oid			types[1] = {OIDOID};
-	Datum		values[1] = {ObjectIdGetDatum(RelationGetRelid(relation))};
-	char	   *dependents;
-
-	dependents = internal_query_value("SELECT string_agg(DISTINCT conrelid::regclass::text, ', ') FROM pg_constraint "
-									  "WHERE confrelid = $1 AND contype = 'f' AND conrelid <> $1 AND EXISTS "
-									  "(SELECT FROM quorum.replicated_table WHERE relation = conrelid)", 1, types, values);
-	if (dependents != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
-				 errmsg("table \"%s\" is referenced by tables that are replicated", RelationGetRelationName(relation)),
-				 errdetail("Referencing tables: %s.", dependents),
-				 errhint("Call quorum.unreplicate() for the referencing tables first.")));
-}
 
 /* The copy that a call on another node has left here becomes an ordinary table; also of a server that has left the cluster since.  False: it is none. */
 static bool
@@ -586,8 +592,9 @@ end_copy(Oid relation_id)
 		return false;
 	check_caller_may_replicate(relation_id);
 	relation_close(open_table(relation_id, AccessExclusiveLock), NoLock);	/* locked, but not open: or else its trigger could not be dropped */
-	if (!replicated_table_end_copy(relation_id))
+	if (!OidIsValid(get_trigger_oid(relation_id, COPY_TRIGGER_NAME, true)))
 		return false;
+	suspended_table_release(relation_id);	/* or any other copy */
 	ereport(NOTICE, (errmsg("table \"%s\" is an ordinary table on this node now", get_rel_name(relation_id))));
 	return true;
 }
@@ -631,7 +638,7 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 				 errmsg("table \"%s\" is replicated with its schema", RelationGetRelationName(relation)),
 				 errhint("Call quorum.unreplicate_schema() for the schema.")));
 	table = *entry;
-	check_no_replicated_dependents(relation);
+	check_no_replicated_dependents(relation_id);
 
 	if (table.state == REPLICATED_TABLE_COPYING)
 	{

@@ -24,8 +24,10 @@
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
 #include "utils/snapmgr.h"
@@ -34,6 +36,7 @@
 #include "api/replicate/table_check.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
+#include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
 #include "log/rows/object_names.h"
@@ -313,6 +316,53 @@ table_shape(Oid relation_id)
 	return internal_query_value("SELECT quorum.table_shape($1::regclass)", 1, types, values);
 }
 
+/* ---- when a table stops being replicated ---- */
+
+/* Tables whose dependents are checked again at COMMIT.  In TopTransactionContext of that transaction. */
+static List *unmarked = NIL;
+static LocalTransactionId unmarked_in = InvalidLocalTransactionId;
+
+/* The replicated tables that reference table $1.  With $2, not those that it references itself, directly or not. */
+static const char dependents_query[] =
+	"WITH RECURSIVE reached (relid) AS (SELECT $1 UNION SELECT confrelid FROM pg_constraint, reached"
+	" WHERE $2 AND conrelid = relid AND contype = 'f')"
+	" SELECT string_agg(DISTINCT conrelid::regclass::text, ', ') FROM pg_constraint"
+	" WHERE confrelid = $1 AND contype = 'f' AND conrelid NOT IN (TABLE reached)"
+	" AND EXISTS (SELECT FROM quorum.replicated_table WHERE relation = conrelid)";
+
+static void
+refuse_dependents(Oid relid, bool allows_cycles)
+{
+	char	   *dependents = internal_query_value(dependents_query, 2, (Oid[]) {OIDOID, BOOLOID},
+												  (Datum[]) {ObjectIdGetDatum(relid), BoolGetDatum(allows_cycles)});
+
+	if (dependents != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+				 errmsg("table \"%s\" is referenced by tables that are replicated", get_rel_name(relid)),
+				 errdetail("Referencing tables: %s.", dependents),
+				 allows_cycles ? errhint("Call quorum.unreplicate() for the referencing tables first.") :
+				 errhint("Call quorum.unreplicate() for all tables of the cycle in one transaction.")));
+}
+
+static List *
+unmarked_tables(void)
+{
+	return unmarked_in == LOCAL_XID(MyProc) ? unmarked : NIL;
+}
+
+void
+check_no_replicated_dependents(Oid relid)
+{
+	MemoryContext old_context;
+
+	refuse_dependents(relid, true);
+	old_context = MemoryContextSwitchTo(TopTransactionContext);
+	unmarked = lappend_oid(unmarked_tables(), relid);
+	unmarked_in = LOCAL_XID(MyProc);
+	MemoryContextSwitchTo(old_context);
+}
+
 /* ---- after DDL on a marked table ---- */
 
 static void
@@ -342,9 +392,12 @@ table_check_xact(XactEvent event)
 {
 	ListCell   *cell;
 
-	if (event != XACT_EVENT_PRE_COMMIT || table_ddl_altered() == NIL)
+	if (event != XACT_EVENT_PRE_COMMIT || (table_ddl_altered() == NIL && unmarked_tables() == NIL))
 		return;
 	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, unmarked_tables())
+		if (replicated_table_by_relid(lfirst_oid(cell)) == NULL)
+			refuse_dependents(lfirst_oid(cell), false);
 	foreach(cell, table_ddl_altered())
 		if (relation_is_single_table(lfirst_oid(cell)))
 			check_altered_table(lfirst_oid(cell));

@@ -20,6 +20,12 @@ extern void check_table_is_replicable(Relation relation, const List *marked);
 /* Raises 55000 if this transaction has created or changed the table, which needs LOG_FORMAT_MARKING. */
 extern void check_visible_to_others(Relation relation);
 
+/*
+ * For a table that stops being replicated: raises 2BP01 if a replicated table references it.  Within a cycle of
+ * foreign keys, only COMMIT does.
+ */
+extern void check_no_replicated_dependents(Oid relid);
+
 /* Columns and keys as a text that is the same on all nodes: quorum.table_shape().  palloc'd. */
 extern char *table_shape(Oid relation_id);
 

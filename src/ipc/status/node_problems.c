@@ -119,6 +119,15 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"On that node, renumber the rows that local tables reference, or save the rows that you need and empty "
 		"the table. It then receives the cluster's rows."
 	},
+	[PROBLEM_TABLES_SUSPENDED] = {
+		"tables_suspended", "has suspended tables, which take no writes",
+		"Upgrade the application on every server, and then call quorum.resume_tables() on one.",
+		.keeps_rank = true
+	},
+	[PROBLEM_NOT_UPGRADED] = {
+		"not_upgraded", "waits for its upgrade, because the suspended tables were resumed without it",
+		"Run the application's upgrade on that node, with quorum.ddl set to local. The node then continues by itself."
+	},
 	[PROBLEM_LOCAL_OBJECT_BLOCKS] = {
 		"local_object_blocks", "waits because a local object blocks a replicated change",
 		"Drop or rename the object on that node, which then resumes by itself. Or call "

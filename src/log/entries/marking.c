@@ -8,12 +8,15 @@
 
 #include "log/entries/marking.h"
 
+#define OPTION_OVERWRITE 1
+#define OPTION_RESUMES 2
+
 void
 marking_put(StringInfo buffer, const Marking *marking)
 {
 	ListCell   *cell;
 
-	pq_sendbyte(buffer, marking->overwrite);
+	pq_sendbyte(buffer, (marking->overwrite ? OPTION_OVERWRITE : 0) | (marking->resumes ? OPTION_RESUMES : 0));
 	pq_sendint32(buffer, marking->newest_node);
 	pq_sendint32(buffer, list_length(marking->checked_nodes));
 	foreach(cell, marking->checked_nodes)
@@ -50,11 +53,12 @@ new_table_read(WriteSetReader *reader, uint64 table_id)
 Marking
 marking_read(WriteSetReader *reader)
 {
-	uint8		overwrite = writeset_read_u8(reader);
+	uint8		options = writeset_read_u8(reader);
 	uint32		newest_node = writeset_read_u32(reader);
-	Marking		marking = {.overwrite = overwrite == 1, .newest_node = newest_node};
+	Marking		marking = {.overwrite = (options & OPTION_OVERWRITE) != 0, .resumes = (options & OPTION_RESUMES) != 0,
+	.newest_node = newest_node};
 
-	if (overwrite > 1)
+	if ((options & ~(OPTION_OVERWRITE | OPTION_RESUMES)) != 0)
 		writeset_malformed("unknown option of a marking");
 	for (uint32 count = writeset_read_u32(reader); count > 0; count--)
 		marking.checked_nodes = lappend_int(marking.checked_nodes, (int) writeset_read_u32(reader));

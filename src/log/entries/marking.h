@@ -2,7 +2,7 @@
  * marking.h
  *	  The operation WRITESET_TABLE_MARK, with which one or more tables begin to be replicated.
  *
- * Its body is u8 overwrite, u32 newest node, u32 number of checked nodes, their u32 IDs, and u32 number of
+ * Its body is u8 options, u32 newest node, u32 number of checked nodes, their u32 IDs, and u32 number of
  * tables.  Each table has u64 table_id, text schema, name and definition, and the checksum of its rows:
  * u64 count, high and low.
  * WRITESET_TABLE_ROWS and WRITESET_TABLE_ACTIVATE follow for each table, in the same transaction.
@@ -29,6 +29,7 @@ typedef struct NewTable
 typedef struct Marking
 {
 	bool		overwrite;		/* copies with other rows get the origin's */
+	bool		resumes;		/* it ends the suspension of tables.  From log format 7 on */
 	uint32		newest_node;	/* the highest node ID that has been assigned so far */
 	List	   *checked_nodes;	/* the IDs (int) of the nodes that have accepted the tables, and the origin's */
 	List	   *tables;			/* NewTable */

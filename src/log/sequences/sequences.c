@@ -27,6 +27,7 @@
 #include "catalog/pg_depend.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_sequence.h"
+#include "commands/sequence.h"
 #include "common/int.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
@@ -722,4 +723,63 @@ sequence_move(Oid sequence, const SequenceMove *move)
 	(void) sequence_place_change(sequence, move_place, &(MoveHere) {&definition, move});
 	if (move->is_exact)
 		relation_cache_invalidate(&tables, sequence); /* known_value may be too high now */
+}
+
+/* ---- equal positions ---- */
+
+/* Users give a sequence another increment to keep the values of the nodes apart, so it keeps its position. */
+static bool
+can_be_aligned(Oid sequence)
+{
+	FormData_pg_sequence definition;
+
+	return sequence_definition(sequence, &definition) && definition.seqincrement == 1 &&
+		sequence_scope(sequence) != SEQUENCE_REPLICATED;
+}
+
+void
+sequences_put_places(StringInfo buffer, Oid relid)
+{
+	SequencesOfTable table = *sequences_of(relid);
+	StringInfoData places;
+	uint16		count = 0;
+
+	initStringInfo(&places);
+	for (int i = 0; i < table.count; i++)
+	{
+		SequenceState state;
+
+		if (!can_be_aligned(table.sequences[i].sequence) || !sequence_state_read(table.sequences[i].sequence, &state))
+			continue;
+		pq_sendint16(&places, table.sequences[i].column);
+		pq_sendint64(&places, state.place.value);
+		pq_sendbyte(&places, state.place.is_called);
+		count++;
+	}
+	pq_sendint16(buffer, count);
+	appendBinaryStringInfo(buffer, places.data, places.len);
+}
+
+void
+sequences_restart_at_places(WriteSetReader *reader, Oid relid)
+{
+	SequencesOfTable table = *sequences_of(relid);
+
+	for (int count = writeset_read_u16(reader); count > 0; count--)
+	{
+		uint16		column = writeset_read_u16(reader);
+		SequenceMove move = {.to.value = (int64) writeset_read_u64(reader), .is_exact = true};
+
+		move.to.is_called = writeset_read_u8(reader) != 0;
+		for (int i = 0; i < table.count; i++)
+		{
+			Oid			sequence = table.sequences[i].sequence;
+
+			if (table.sequences[i].column != column || !can_be_aligned(sequence))
+				continue;
+			LockRelationOid(sequence, AccessExclusiveLock);
+			ResetSequence(sequence);	/* a new file, so that the move is part of the transaction */
+			sequence_move(sequence, &move);
+		}
+	}
 }

@@ -13,6 +13,7 @@
 #include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
 
+#include "log/entries/writeset.h"
 #include "log/sequences/sequence_place.h"
 
 /* Whose business a sequence is. */
@@ -62,6 +63,13 @@ extern void sequence_advance(Oid relid, uint16 column, int64 value);
 
 /* Moves the table's ascending sequences past the values in their integer columns.  Reads the table. */
 extern void sequences_advance_past_rows(Oid relid);
+
+/*
+ * Give the sequences of a table that is no longer replicated the same positions on all nodes.  The bytes are u16
+ * count, and for each sequence u16 column, u64 value and u8 is_called.  A rollback undoes the second function.
+ */
+extern void sequences_put_places(StringInfo buffer, Oid relid);
+extern void sequences_restart_at_places(WriteSetReader *reader, Oid relid);
 
 /* Applies another node's move, within the sequence's bounds here. */
 extern void sequence_move(Oid sequence, const SequenceMove *move);

@@ -88,6 +88,7 @@
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/single_tables/suspension.h"
 #include "tables/apply_internal.h"
 #include "tables/existing_copy.h"
 #include "tables/index_builder.h"
@@ -142,6 +143,7 @@ show_error(const char *message)
 	{
 		node_problem_clear(PROBLEM_LOCAL_OBJECT_BLOCKS);
 		node_problem_clear(PROBLEM_COPY_DIFFERS);
+		node_problem_clear(PROBLEM_NOT_UPGRADED);
 	}
 }
 
@@ -409,6 +411,7 @@ handle_error(const ErrorData *error, uint64 first_index, const TaskError *lent, 
 					 errhint("Fix the cause. Apply is retried every %d seconds.", RETRY_LONGEST_MS / 1000)));
 		set_failed(true);
 		node_problem_set_or_clear(PROBLEM_LOCAL_OBJECT_BLOCKS, public_error_blocker(error));
+		node_problem_set_or_clear(PROBLEM_NOT_UPGRADED, suspension_stops_apply(error));
 		resync_note_failure(first_index, error, false);
 	}
 }
@@ -569,6 +572,7 @@ handle_failed_copy(const ErrorData *error)
 		show_error(describe_error("copying the tables from another node: ", error));
 		node_problem_set_or_clear(PROBLEM_LOCAL_OBJECT_BLOCKS, public_error_blocker(error));
 		node_problem_set_or_clear(PROBLEM_COPY_DIFFERS, existing_copy_stops_apply(error));
+		node_problem_set_or_clear(PROBLEM_NOT_UPGRADED, suspension_stops_apply(error));
 		resync_after_catch_up_error(error->sqlerrcode, describe_error("", error));
 	}
 	state.copies = state.resyncs = false;

@@ -8,6 +8,8 @@
 
 #include "access/xact.h"
 
+#include "base/catalog/table_health.h"
+#include "base/node/shmem.h"
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
@@ -22,6 +24,7 @@
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/schema_apply.h"
 #include "schema/replay/ddl_checked.h"
+#include "schema/single_tables/suspension.h"
 #include "schema/single_tables/table_history.h"
 #include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
@@ -43,6 +46,27 @@ apply_table(const Operation *op)
 	table_apply_operation(op->reader, op->kind, op->table_id, op->index, op->has_table, op->origin);
 	if (op->kind == WRITESET_TABLE_ACTIVATE)
 		table_history_store_marking(op->table_id);
+}
+
+static void
+apply_marking(const Operation *op)
+{
+	WriteSetReader ahead = *op->reader;
+	Marking		marking = marking_read(&ahead);
+
+	if (marking.resumes && !list_member_int(marking.checked_nodes, (int) shmem_node_id()))
+		suspension_require_upgrade(&marking);
+	apply_table(op);
+	if (marking.resumes)
+		suspension_end(&marking);
+}
+
+static void
+apply_suspension(const Operation *op)
+{
+	ForceSyncCommit();			/* the upgrade that follows relies on it */
+	suspension_apply(op->reader, op->table_id);
+	table_health_publish_at_commit();
 }
 
 static void
@@ -226,8 +250,11 @@ static const OperationKind kinds[128] = {
 	[WRITESET_REINDEX] = {apply_reindex, skip_reindex, PASSES_ROWS | STREAMED},
 
 	/* log format 6 */
-	[WRITESET_TABLE_MARK] = {apply_table, NULL, CONTROL | STREAMED},
+	[WRITESET_TABLE_MARK] = {apply_marking, NULL, CONTROL | STREAMED},
 	[WRITESET_VACUUM] = {apply_maintenance, skip_two_texts, PASSES_ROWS},
+
+	/* log format 7 */
+	[WRITESET_TABLE_SUSPEND] = {apply_suspension, NULL, CONTROL},
 };
 
 const OperationKind *

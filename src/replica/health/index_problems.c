@@ -23,6 +23,7 @@
 #include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
@@ -213,10 +214,12 @@ index_problems_look(void)
 		finding_set(FINDING_INDEX_INVALID, NULL);
 		finding_set(FINDING_INDEX_UNCHECKED, NULL);
 		node_problem_clear(PROBLEM_TABLE_SET_ASIDE);
+		node_problem_clear(PROBLEM_TABLES_SUSPENDED);
 		return;
 	}
 	worker_begin_transaction();
 	index_problems_find();
 	node_problem_set_or_clear(PROBLEM_TABLE_SET_ASIDE, name_conflicts_describe());
+	node_problem_set_or_clear(PROBLEM_TABLES_SUSPENDED, suspended_tables_describe());
 	worker_commit_transaction();
 }

@@ -54,6 +54,7 @@
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
 #include "schema/databases/database_job.h"
+#include "schema/single_tables/suspension.h"
 #include "tables/existing_copy.h"
 #include "tables/table_dependents.h"
 
@@ -121,6 +122,8 @@ why_incurable(const ErrorData *error, bool is_transient)
 		return "a resync cannot install a missing package";
 	if (existing_copy_stops_apply(error) != NULL)
 		return "it would replace rows that only this node has";
+	if (suspension_stops_apply(error) != NULL)
+		return "the application must be upgraded on this node";
 	if (is_transient)
 		return "a resync cannot cure a shortage of resources, a lock conflict or a missing file";
 	if (contains(error->filename, "tablespace.c"))

@@ -96,7 +96,7 @@ static void
 prepare_row(HistoryRow *row)
 {
 	pq_sendint32(&row->record, checksum(row->record.data, row->record.len));
-	row->log_format = LOG_FORMAT_TABLE_DDL;
+	row->log_format = Max(row->log_format, LOG_FORMAT_TABLE_DDL);
 
 	/* Concurrent transactions can get the same place, but then they have changed different tables. */
 	row->place = run_with_number("SELECT coalesce(max(place), 0) + $1 FROM quorum.table_ddl", 1);
@@ -136,6 +136,19 @@ table_history_store_marking(uint64 table_id)
 	initStringInfo(&row.record);
 	writeset_put_table_create(&row.record, table_id, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid),
 							  internal_query_value("SELECT quorum.table_definition($1)", OID_PARAMETER(relid)));
+	prepare_row(&row);
+	insert_row(&row);
+}
+
+void
+table_history_store_operation(uint64 table_id, const StringInfoData *operation)
+{
+	HistoryRow	row = {.table_id = table_id, .statement = "", .log_format = LOG_FORMAT_SUSPENSION};
+
+	if (!table_history_exists())
+		return;
+	initStringInfo(&row.record);
+	appendBinaryStringInfo(&row.record, operation->data, operation->len);
 	prepare_row(&row);
 	insert_row(&row);
 }
@@ -226,4 +239,13 @@ table_history_read_marking(const HistoryRow *row, DdlTable *table)
 	if (strlen(table->schema_name) >= NAMEDATALEN || strlen(table->table_name) >= NAMEDATALEN)
 		report_damage(psprintf("The row with place " INT64_FORMAT " has too long a name.", row->place));
 	return writeset_read_text(&reader);
+}
+
+bool
+table_history_read_operation(const HistoryRow *row, WriteSetOperation operation, WriteSetReader *reader)
+{
+	if (row->record.data[0] != (char) operation)
+		return false;
+	begin_reading(reader, row, operation, row->table_id);
+	return true;
 }

@@ -46,6 +46,9 @@ extern void table_history_store(const DdlRecord *record, uint32 origin_node);
 /* After a table has become active.  Does nothing unless it is a marked table. */
 extern void table_history_store_marking(uint64 table_id);
 
+/* A suspension, or with table_id 0 a resumption (suspension.h).  Like markings, they are not in the chain. */
+extern void table_history_store_operation(uint64 table_id, const StringInfoData *operation);
+
 /* The change_id of the table's last statement on this node; 0 if none. */
 extern uint64 table_history_version(uint64 table_id);
 
@@ -56,5 +59,8 @@ extern void table_history_replace(const List *rows);
 extern HistoryRow *table_history_parse(char *const *columns);
 extern void table_history_read_statement(const HistoryRow *row, DdlRecord *record);
 extern char *table_history_read_marking(const HistoryRow *row, DdlTable *table);	/* returns the definition */
+
+/* Is the row such an operation?  If so, the reader is at its body. */
+extern bool table_history_read_operation(const HistoryRow *row, WriteSetOperation operation, WriteSetReader *reader);
 
 #endif							/* QUORUM_TABLE_HISTORY_H */

@@ -33,6 +33,7 @@
 
 #include "base/catalog/adoption_state.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
@@ -305,7 +306,7 @@ capture_add_rows(const char *bytes, Size length)
 		bytes[0] == WRITESET_DATABASE_COMMAND;
 
 	/* Once objects are no longer replicated, each node may rename them without an entry. */
-	if (bytes[0] == WRITESET_TABLE_FORGET || bytes[0] == WRITESET_SCHEMA)
+	if (bytes[0] == WRITESET_TABLE_FORGET || bytes[0] == WRITESET_TABLE_SUSPEND || bytes[0] == WRITESET_SCHEMA)
 		capture_note_name_change();
 	appendBinaryStringInfo(change_store_begin_change(), bytes, length);
 	end_change(0);
@@ -415,7 +416,7 @@ capture_add_control(const char *bytes, Size length, uint64 table_id, Oid relid)
 	/* What the transaction has written to this table is counted from now on, or no longer. */
 	if (bytes[0] == WRITESET_TABLE_ACTIVATE)
 		write_set.skew = row_counts_plus(write_set.skew, written_rows_of(relid));
-	else if (bytes[0] == WRITESET_TABLE_FORGET)
+	else if (bytes[0] == WRITESET_TABLE_FORGET || bytes[0] == WRITESET_TABLE_SUSPEND)
 		write_set.skew = row_counts_minus(write_set.skew, written_rows_of(relid));
 }
 
@@ -604,7 +605,14 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 	TriggerData *trigger = (TriggerData *) fcinfo->context;
 
 	if (CALLED_AS_TRIGGER(fcinfo) && trigger->tg_trigger->tgnargs > 0)
-		refuse_copy(trigger->tg_relation);
+	{
+		if (strcmp(trigger->tg_trigger->tgargs[0], SUSPENDED_TRIGGER_ARGUMENT) != 0)
+			refuse_copy(trigger->tg_relation);
+		if (quorum_ddl != DDL_LOCAL)
+			report_suspended_table(RelationGetRelid(trigger->tg_relation));
+		upgrade_session_note();
+		return PointerGetDatum(NULL);
+	}
 	if (!CALLED_AS_TRIGGER(fcinfo) || !TRIGGER_FIRED_BY_TRUNCATE(trigger->tg_event))
 		ereport(ERROR,
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),

@@ -1,4 +1,4 @@
-"""libpq's environment names the server.  The test appends the settings of docs/MARKED-TABLES.md."""
+"""libpq's environment names the server.  The test appends a second alias and a router."""
 SECRET_KEY = "test"
 INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "catalog", "billing"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres"}}

@@ -169,8 +169,9 @@ my @problems = (
 
 # These do not count in a failover; settings_compared.pl, instance_background_tasks.pl, periodic_comparison.pl and local_work.pl test them.
 # consensus/stalled_leader.pl tests cannot_commit.  A tablespace has a kind of its own, with the name cannot_write.
-# The tests of marked tables, log retention, heal, restore and privileges have the last nine.
+# The tests of marked tables, log retention, heal, restore and privileges have the rest.
 my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows
+	|tables_suspended|not_upgraded
 	|copy_differs|local_object_blocks|table_set_aside|retention_half_used|lost_state|needs_clone|clone_refused
 	|not_archiving|stray_privileges)$/x }
   slurp_file("$ENV{TESTDIR}/src/ipc/status/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;

@@ -1,0 +1,124 @@
+# Tier: long
+# A suspension survives crashes.  A server that has missed the resumption waits for its upgrade, also in a resync.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
+	conf => "quorum.check_interval = 0\nquorum.log_keep_size = 16MB\nquorum.log_retention_size = 32MB\n");
+my ($n1, $n2, $n3) = $cluster->nodes;
+$cluster->wait_for_newest_log_format;
+my $local = q{SET quorum.ddl = 'local';};
+my $prices = 'SELECT sum(price) FROM plan';
+my $state = q{SELECT state FROM quorum.tables WHERE table_name = 'plan'};
+
+sub problem_of_n3
+{
+	my ($problem) = @_;
+	return $n3->sql(qq{SELECT detail FROM quorum.problems WHERE node_name = 'n3' AND problem = '$problem'});
+}
+
+sub n3_waits
+{
+	my ($reason, $name) = @_;
+	QuorumCluster::wait_until("n3 to report $reason", sub { problem_of_n3('not_upgraded') =~ $reason });
+	is($n3->sql($state), 'suspended', $name);
+	return;
+}
+
+sub n3_continues
+{
+	my ($sum, $name) = @_;
+	QuorumCluster::wait_until('n3 to continue', sub { $n3->sql($state) eq 'active' && problem_of_n3('not_upgraded') eq '' });
+	$cluster->wait_applied;
+	$cluster->all_show($prices, $sum, $name);
+	is($n3->sql('SELECT count(*) FROM invoice JOIN plan ON id = plan'), 1, 'its local row still has its plan');
+	return;
+}
+
+sub upgrade_without_n3
+{
+	my ($sql, $overwrite) = @_;
+	$n3->kill9(all => 1);
+	$cluster->wait_for_leader(not => $n3);
+	$n1->sql('UPDATE plan SET price = price + 1; SELECT quorum.suspend_tables()');
+	$cluster->wait_applied;
+	$_->sql("$local $sql") foreach $n1, $n2;
+	$n2->sql("SELECT quorum.resume_tables($overwrite)");
+	return $cluster->wait_applied;
+}
+
+# Writes until no running node has the log after that index.
+sub compact_log
+{
+	my ($index) = @_;
+	$n1->sql('CREATE TABLE ballast (id int PRIMARY KEY, filler text); ALTER TABLE ballast ALTER filler SET STORAGE EXTERNAL');
+	$n1->sql(q{INSERT INTO ballast VALUES (1); SELECT quorum.replicate('ballast')});
+	QuorumCluster::wait_until('the log to be compacted', sub {
+		$n1->sql('UPDATE ballast SET filler = repeat(md5(random()::text), 60000)', timeout => 60);
+		return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $index } $n1, $n2;
+	}, 180);
+	$n1->sql('DROP TABLE ballast CASCADE');
+	$_->restart foreach $n1, $n2;    # they could still send the entries that they have in memory
+	return $cluster->wait_for_leader;
+}
+
+$_->sql('CREATE TABLE plan (id serial PRIMARY KEY, price int); CREATE TABLE invoice (plan int REFERENCES plan)') foreach $cluster->nodes;
+$n1->sql(q{INSERT INTO plan (price) VALUES (4); SELECT quorum.replicate('plan')});
+$cluster->wait_applied;
+$n3->sql('INSERT INTO invoice VALUES (1)');
+
+# ---- crashes
+$n1->sql('SELECT quorum.suspend_tables()');
+$cluster->wait_applied;
+$_->kill9(all => 1) foreach $cluster->nodes;
+$_->start foreach $cluster->nodes;
+$cluster->wait_for_leader;
+is($_->sqlstate('DELETE FROM plan'), '25006', 'the suspension survives a crash of ' . $_->name) foreach $cluster->nodes;
+QuorumCluster::wait_until('the problem to be reported', sub { problem_of_n3('tables_suspended') ne '' });
+is(problem_of_n3('tables_suspended'), 'public.plan', 'quorum.problems shows it');
+$n3->sql('SELECT quorum.resume_tables()');
+$cluster->wait_applied;
+
+# ---- from the log
+my $cents = 'UPDATE plan SET price = price * 100';
+upgrade_without_n3($cents, 'true');
+$n3->start;
+n3_waits(qr/rows have changed/, 'overwrite does not skip a migration of rows');
+$n3->sql("$local $cents");
+n3_continues(500, 'it has run once');
+
+my ($add, $double) = ('ALTER TABLE plan ADD token uuid UNIQUE DEFAULT gen_random_uuid()', 'UPDATE plan SET price = price * 2');
+upgrade_without_n3("$add; $double", 'true');
+$n3->start;
+n3_waits(qr/token/, 'a node waits for a missing column');
+my $upgrade = WaitingSession->new($n3);
+$upgrade->run("$local $add");
+n3_waits(qr/still connected/, 'and for the end of the upgrade');
+$upgrade->run($double);
+$upgrade->finish;
+n3_continues(1002, 'whose last migration has stayed local');
+
+# ---- by a resync
+my $rename = 'ALTER TABLE plan RENAME token TO secret; UPDATE plan SET price = price * 10';
+compact_log(upgrade_without_n3($rename, 'false'));
+my $log_start = -s $n3->logfile;
+$n3->start;
+n3_waits(qr/secret/, 'a resync waits too');
+$n3->sql("$local $rename");
+n3_continues(10_030, 'and then brings the rows that the node has missed');
+like(slurp_file($n3->logfile, $log_start), qr/copying the replicated tables/, 'the log was gone');
+
+# ---- leaving
+$n1->sql('SELECT quorum.suspend_tables()');
+$cluster->wait_applied;
+$n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
+is($n3->sqlstate('UPDATE plan SET price = 0'), '', 'a server that leaves has ordinary tables');
+$n1->sql('SELECT quorum.resume_tables()');
+
+done_testing();
