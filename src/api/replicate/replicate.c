@@ -258,23 +258,21 @@ reach_member(const MemberState *member)
 static List *
 reach_members(bool for_our_table)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	List	   *nodes = NIL;
+	ListCell   *cell;
 
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
+	foreach(cell, other_data_nodes())
 	{
-		const MemberState *member = &status->members[i];
+		const MemberState *member = ((PeerCall *) lfirst(cell))->member;
 		ReachedNode *node;
 
 		/* The first use of one of our own tables must not be held up. */
-		if (member->node_id == shmem_node_id() || member->is_witness || (for_our_table && is_not_applying(member)))
+		if (for_our_table && is_not_applying(member))
 			continue;
 		node = reach_member(member);
 		if (node != NULL)
 			nodes = lappend(nodes, node);
 	}
-	pfree(status);
 	return nodes;
 }
 
@@ -416,6 +414,10 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, bool resumes)
 
 	foreach(cell, relation_ids)
 		check_caller_may_replicate(lfirst_oid(cell));
+
+	/* Log in before writers are blocked.  For our own tables, reach_members() skips more nodes. */
+	if (!is_our_table(linitial_oid(relation_ids)))
+		held_peers_open(other_data_nodes());
 	foreach(cell, relation_ids)
 	{
 		Relation	relation = open_table(lfirst_oid(cell), ShareRowExclusiveLock);

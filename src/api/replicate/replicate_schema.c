@@ -42,6 +42,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
+#include "ipc/status/known_nodes.h"
 #include "log/sequences/interleaving.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -100,8 +101,9 @@ find_schema(const char *name, bool is_replicated)
 static void
 check_member(const MemberState *member, const char *schema_name)
 {
-	char	   *why_not = NULL;
-	PeerConnection *peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
+	char	   *why_not = pstrdup("The node does not answer.");
+	PeerConnection *peer = member_has_fallen_silent(member) ? NULL :
+		peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
 	PeerResult *answer;
 
 	if (peer == NULL)

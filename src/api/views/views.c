@@ -38,6 +38,7 @@
 #include "ipc/status/tolerance.h"
 #include "log/entries/chosen_log.h"
 #include "transaction/capture/effects/xid_floor.h"
+#include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 
@@ -48,21 +49,12 @@ PG_FUNCTION_INFO_V1(quorum_node_status_1_5);
 PG_FUNCTION_INFO_V1(quorum_log_entries);
 PG_FUNCTION_INFO_V1(quorum_last_conflicts);
 
-static const MemberState *
-find_member(const NodeStatus *status, uint32 node_id)
-{
-	for (int i = 0; i < status->member_count; i++)
-		if (node_id != 0 && status->members[i].node_id == node_id)
-			return &status->members[i];
-	return NULL;
-}
-
 /* ---- quorum.status ---- */
 
 static void
 put_member_status(RowBuilder *row, const NodeIdentity *identity, const NodeStatus *status, Tolerance tolerance)
 {
-	const MemberState *leader = find_member(status, status->leader_id);
+	const MemberState *leader = status_member(status, status->leader_id);
 
 	put_text(row, identity->node_name);
 	put_text(row, role_name(status->role));
@@ -309,7 +301,7 @@ kind_name(uint64 index, const LogItem *item)
 static void
 put_log_item(RowBuilder *row, uint64 index, const LogItem *item, const NodeStatus *status)
 {
-	const MemberState *origin = find_member(status, item->origin);
+	const MemberState *origin = status_member(status, item->origin);
 
 	put_uint64(row, index);
 	/* A member that has left has no name here any more, but still its number. */

@@ -36,7 +36,8 @@ static const FixedSetting settings[] = {
 	{"xmloption", "content"},
 	{"quote_all_identifiers", "off"},
 	{"standard_conforming_strings", "on"},
-	{"transform_null_equals", "off"}
+	{"transform_null_equals", "off"},
+	{"jit", "off"}				/* our queries mostly run once, and often under a client's locks */
 };
 
 /*
@@ -56,8 +57,7 @@ static const FixedSetting session_settings[] = {
 	{"idle_session_timeout", "0"},
 	{"idle_in_transaction_session_timeout", "0"},
 	{"exit_on_error", "off"},	/* errors are caught, and the work is retried */
-	{"client_min_messages", "warning"}, /* the consensus worker may own a link's socket */
-	{"jit", "off"}				/* most statements run once */
+	{"client_min_messages", "warning"}	/* the consensus worker may own a link's socket */
 };
 
 /* A server that lacks one of these would refuse the login, so the receiving end sets them. */
@@ -212,7 +212,7 @@ fixed_settings_of_dump(void)
 	StringInfoData text;
 
 	initStringInfo(&text);
-	appendStringInfoString(&text, "-c quorum.read_consistency=local");
+	appendStringInfoString(&text, "-c quorum.read_consistency=local -c jit=off");
 	append_options(&text, session_settings, lengthof(session_settings));
 	return text.data;
 }

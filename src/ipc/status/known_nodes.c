@@ -142,6 +142,20 @@ known_node_is_lost(uint32 node_id)
 	return newest - said_at > LOST_AFTER_MS * INT64CONST(1000);
 }
 
+bool
+member_is_in_contact(const MemberState *member)
+{
+	return member->reachable || !known_node_is_lost(member->node_id);
+}
+
+bool
+member_has_fallen_silent(const MemberState *member)
+{
+	KnownNode	node;
+
+	return !member_is_in_contact(member) && known_nodes_find(member->node_id, &node);
+}
+
 /* ---- this node ---- */
 
 void

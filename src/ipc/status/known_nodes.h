@@ -68,6 +68,12 @@ extern bool known_node_is_fresh(const KnownNode *node);
  */
 extern bool known_node_is_lost(uint32 node_id);
 
+/* Reports also arrive by way of other nodes, so this holds between two healthy followers too. */
+extern bool member_is_in_contact(const MemberState *member);
+
+/* The opposite, but false for a member that has not reported yet, as a new one. */
+extern bool member_has_fallen_silent(const MemberState *member);
+
 /* Copies another node's state.  Returns false if there is no report from it. */
 extern bool known_nodes_find(uint32 node_id, KnownNode *node);
 

@@ -40,6 +40,7 @@
 #include "replica/verify/type_stability.h"
 #include "replica/verify/verify.h"
 #include "transaction/capture/capture.h"
+#include "transaction/remote/leader_request.h"
 #include "transaction/remote/peer_query.h"
 
 #define BUCKETS 4096
@@ -78,7 +79,7 @@ connect_to_donor(Comparison *comparison)
 	shmem_get_status(status);
 	for (int i = 0; exists && i < count; i++)
 	{
-		const MemberState *member = verify_member(status, checks[i].node_id);
+		const MemberState *member = status_member(status, checks[i].node_id);
 
 		if (member == NULL || member->node_id == QuorumShmem->identity.node_id ||
 			checks[i].outcome != CHECK_DONE || !table_sum_equal(&checks[i].sum, &agreed))

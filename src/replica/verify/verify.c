@@ -30,6 +30,7 @@
 #include "replica/verify/verify_large_objects.h"
 #include "replica/verify/verify_schema.h"
 #include "transaction/capture/capture.h"
+#include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
 #include "transaction/sessions/refusal.h"
@@ -79,15 +80,6 @@ verify_await_index(uint64 index, Deadline deadline)
 	}
 }
 
-const MemberState *
-verify_member(const NodeStatus *status, uint32 node_id)
-{
-	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id == node_id)
-			return &status->members[i];
-	return NULL;
-}
-
 static bool
 has_result(const NodeCheck *checks, int count, uint32 node_id)
 {
@@ -115,7 +107,7 @@ typedef struct Reach
 static void
 add_reachable(Reach *reach, const NodeStatus *status, uint32 node_id)
 {
-	const MemberState *member = verify_member(status, node_id);
+	const MemberState *member = status_member(status, node_id);
 
 	if (reach->count < QUORUM_MAX_MEMBERS && (member == NULL || !member->is_witness))
 		reach->node_ids[reach->count++] = node_id;
@@ -133,7 +125,7 @@ take_own_view(Reach *reach, const NodeStatus *status)
 static void
 connect_to_leader(Reach *reach, const NodeStatus *status)
 {
-	const MemberState *leader = verify_member(status, status->leader_id);
+	const MemberState *leader = status_member(status, status->leader_id);
 	char	   *why_not;
 
 	if (reach->leader == NULL && leader != NULL)
@@ -340,7 +332,7 @@ compare_column_orders(Oid relid, const NodeStatus *status, NodeCheck *checks, in
 
 	for (int i = 0; i < count; i++)
 	{
-		const MemberState *member = verify_member(status, checks[i].node_id);
+		const MemberState *member = status_member(status, checks[i].node_id);
 		PeerConnection *peer;
 		char	   *why_not;
 		char	   *difference;

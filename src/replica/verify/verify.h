@@ -25,6 +25,4 @@ extern uint64 verify_run(uint64 table_id, Deadline deadline, NodeCheck *checks, 
 /* Waits until this node has applied the log up to that index; 57014-like errors as usual, 55000 if it has stopped. */
 extern void verify_await_index(uint64 index, Deadline deadline);
 
-extern const MemberState *verify_member(const NodeStatus *status, uint32 node_id);
-
 #endif							/* QUORUM_VERIFY_H */

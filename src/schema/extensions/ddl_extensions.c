@@ -29,6 +29,7 @@
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
 #include "log/sequences/sequence_place.h"
+#include "ipc/status/known_nodes.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/ddl_text.h"
 #include "schema/common/schema_tables.h"
@@ -37,7 +38,7 @@
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/capture/rows/written_tables.h"
 #include "transaction/remote/catalog_difference.h"
-#include "transaction/remote/peer_query.h"
+#include "transaction/remote/held_peers.h"
 
 /* Among the statement's settings, so it is in force for just as long as they are. */
 #define ORIGIN_PATH "quorum_origin.default_search_path"
@@ -90,14 +91,11 @@ static void
 check_packages(const char *extension)
 {
 	char	   *packages = internal_query_value(packages_query, TEXT_PARAMETER(extension));
-	NodeStatus *status = palloc(sizeof(NodeStatus));
+	ListCell   *cell;
 
-	shmem_get_status(status);
-	for (int i = 0; packages != NULL && i < status->member_count; i++)
-		if (status->members[i].node_id != shmem_node_id() && status->members[i].reachable &&
-			!status->members[i].is_witness)
-			check_member(&status->members[i], packages);
-	pfree(status);
+	foreach(cell, packages != NULL ? other_data_nodes() : NIL)
+		if (member_is_in_contact(((PeerCall *) lfirst(cell))->member))
+			check_member(((PeerCall *) lfirst(cell))->member, packages);
 }
 
 void

@@ -5,8 +5,11 @@
  * On each other node, a session takes the locks for us (held_tables.c). Its connection is kept for
  * the whole transaction (transaction/remote/held_peers.h).
  *
- * Nodes are locked in the order of their IDs, so of two schema changes one normally waits for the
- * other before it has got past its own node. But a schema change may lack the lock of a node that
+ * Logins and the nodes' schema change locks come first, because they block no user of the tables.
+ * Then the tables are locked on all nodes at once, which takes one round trip.
+ *
+ * Schema change locks are taken in the order of the nodes' IDs, so of two schema changes one normally
+ * waits for the other before it has got past its own node. But one may lack the lock of a node that
  * was down, or where its session was lost, and may need that node later. Another one that has begun
  * there meanwhile would deadlock with it. Hence the rule: a transaction that holds its own node's
  * schema change lock waits only briefly for that of a later node. Then it releases all its cluster
@@ -31,7 +34,6 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "ipc/proposals/turn.h"
-#include "ipc/status/known_nodes.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
 #include "schema/locks/held_tables.h"
@@ -85,70 +87,55 @@ describe_tables(const List *tables, bool only_waits, bool with_dependents)
 																 TYPALIGN_INT)));
 }
 
-/*
- * Calls quorum.hold_tables() on a member. Returns NULL if the node or the connection was lost, or
- * if its database lacks the function: the extension is too old, or the node is still creating or
- * copying the database. Sets *why_not if connecting failed.
- */
-static PeerResult *
-call_hold_tables(const MemberState *member, const char *tables, int timeout_ms, char **why_not)
+/* Calls quorum.hold_tables() on the connected members. */
+static void
+call_hold_tables(const List *calls, const char *tables, int timeout_ms)
 {
-	/* The member needs to catch up with this node only to look up the names of tables. */
+	/* A member needs to catch up with this node only to look up the names of tables. */
 	uint64		applied = strcmp(tables, NO_TABLES) != 0 ? turn_applied_index() : 0;
 	const char *parameters[4] = {
 		psprintf("%u", QuorumShmem->identity.node_id), psprintf(UINT64_FORMAT, applied),
 		tables, psprintf("%d", timeout_ms)
 	};
-	MemoryContext context = CurrentMemoryContext;
-	PeerResult *answer = NULL;
 
-	remote_waits_announce();
-	PG_TRY();
-	{
-		PeerConnection *peer = held_peer(member, why_not);
-
-		if (peer != NULL)
-			answer = peer_query_patiently(peer, "SELECT quorum.hold_tables($1, $2, $3, $4)",
-										  lengthof(parameters), parameters);
-	}
-	PG_CATCH();
-	{
-		/* A missing node does no harm, but a lock timeout or a cancel must fail the statement. */
-		if (geterrcode() != ERRCODE_CONNECTION_FAILURE && geterrcode() != ERRCODE_ADMIN_SHUTDOWN &&
-			geterrcode() != ERRCODE_UNDEFINED_FUNCTION && geterrcode() != ERRCODE_UNDEFINED_SCHEMA)
-			PG_RE_THROW();
-		MemoryContextSwitchTo(context);
-		FlushErrorState();
-	}
-	PG_END_TRY();
-	return answer;
+	if (calls != NIL)
+		remote_waits_announce();
+	held_peers_ask(calls, "SELECT quorum.hold_tables($1, $2, $3, $4)", lengthof(parameters), parameters);
 }
 
-/*
- * Returns the member's chosen index at the time when it had locked the tables, or 0 if it has not
- * locked them.
- */
-static uint64
-lock_on_other(const MemberState *member, const char *tables, int timeout_ms)
+/* Returns whether the member has taken the locks, and raises *index to its chosen index at that time. */
+static bool
+read_answer(const PeerCall *call, uint64 *index)
 {
-	char	   *why_not = NULL;
-	PeerResult *answer = NULL;
+	const char *text = call->answer != NULL ? call->answer->rows[0][0] : NULL;
+	uint64		locked_at = text != NULL ? strtoull(text, NULL, 10) : 0;
 
-	/* A reused connection may turn out to be broken. The second attempt opens a new one. */
-	for (int attempt = 0; attempt < ATTEMPTS && answer == NULL && why_not == NULL &&
-		 !known_node_is_lost(member->node_id); attempt++)
-		answer = call_hold_tables(member, tables, timeout_ms, &why_not);
-	if (why_not != NULL)
+	if (call->why_not != NULL)
 		ereport(NOTICE,
 				(errmsg("node \"%s\" cannot be reached: its writers do not wait for this schema change",
-						member->node_name),
-				 errdetail_internal("%s", why_not)));
-	else if (answer != NULL && answer->rows[0][0] == NULL)
+						call->member->node_name),
+				 errdetail_internal("%s", call->why_not)));
+	else if (call->answer != NULL && text == NULL)
 		ereport(NOTICE,
 				(errmsg("node \"%s\" is not applying the log: its writers do not wait for this schema change",
-						member->node_name),
+						call->member->node_name),
 				 errdetail("Its apply worker is not running.")));
-	return answer != NULL && answer->rows[0][0] != NULL ? strtoull(answer->rows[0][0], NULL, 10) : 0;
+	*index = Max(*index, locked_at);
+	return locked_at != 0;
+}
+
+/* Takes a member's schema change lock. */
+static void
+lock_on_other(PeerCall *call, int timeout_ms, uint64 *index)
+{
+	/* A reused connection may turn out to be broken. The second attempt opens a new one. */
+	call->answer = NULL;
+	for (int attempt = 0; attempt < ATTEMPTS && call->answer == NULL; attempt++)
+	{
+		held_peers_open(list_make1(call));
+		call_hold_tables(list_make1(call), NO_TABLES, timeout_ms);
+	}
+	*held_peer_has_schema_lock(call->member) = read_answer(call, index);
 }
 
 /*
@@ -156,7 +143,7 @@ lock_on_other(const MemberState *member, const char *tables, int timeout_ms)
  * *waited_ms adds up these waits, so that lock_timeout limits their sum.
  */
 static bool
-try_lock_on_later(const MemberState *member, const char *tables, int64 *waited_ms, uint64 *locked_at)
+try_lock_on_later(PeerCall *call, int64 *waited_ms, uint64 *index)
 {
 	MemoryContext context = CurrentMemoryContext;
 	volatile bool is_last = LockTimeout > 0 && LockTimeout - *waited_ms <= LATER_NODE_WAIT_MS;
@@ -165,7 +152,7 @@ try_lock_on_later(const MemberState *member, const char *tables, int64 *waited_m
 
 	PG_TRY();
 	{
-		*locked_at = lock_on_other(member, NO_TABLES, timeout_ms);
+		lock_on_other(call, timeout_ms, index);
 	}
 	PG_CATCH();
 	{
@@ -178,57 +165,66 @@ try_lock_on_later(const MemberState *member, const char *tables, int64 *waited_m
 	PG_END_TRY();
 	if (is_busy)
 		*waited_ms += timeout_ms;
-	else if (*locked_at != 0 && strcmp(tables, NO_TABLES) != 0)
-		*locked_at = lock_on_other(member, tables, LockTimeout);
 	return !is_busy;
 }
 
-static int
-compare_members(const void *left, const void *right)
-{
-	uint32		left_id = ((const MemberState *) left)->node_id;
-	uint32		right_id = ((const MemberState *) right)->node_id;
-
-	return left_id < right_id ? -1 : left_id > right_id;
-}
-
 /*
- * Locks the nodes in the order of their IDs, this one included, and sets *index to the highest of
- * their chosen indexes. At a later node that is busy with another schema change, it returns false
+ * Takes the schema change locks in the order of the nodes' IDs, this node's included, and raises *index
+ * to their chosen indexes. At a later node that is busy with another schema change, it returns false
  * if may_start_again, and otherwise passes over that node.
  */
 static bool
-lock_in_order(const char *tables, bool may_start_again, int64 *waited_ms, uint64 *index)
+lock_in_order(const List *calls, bool may_start_again, int64 *waited_ms, uint64 *index)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
-	bool		must_start_again = false;
+	ListCell   *cell;
 
-	shmem_get_status(status);
-	qsort(status->members, status->member_count, sizeof(MemberState), compare_members);
-	for (int i = 0; i < status->member_count && !must_start_again; i++)
+	held_peers_open(calls);
+	foreach(cell, calls)
 	{
-		const MemberState *member = &status->members[i];
-		uint64		locked_at = 0;
+		PeerCall   *call = lfirst(cell);
+		bool		is_later = call->member->node_id > shmem_node_id();
 
-		if (member->node_id == shmem_node_id())
+		if (is_later)
 			replicated_schemas_lock_ddl(RowExclusiveLock);
-		else if (member->is_witness)
+
+		/* An earlier statement has taken this lock, and its table locks block others by now. */
+		if (cluster_locks_are_held() && call->peer != NULL && *held_peer_has_schema_lock(call->member))
 			continue;
-		else if (member->node_id < shmem_node_id())
-			locked_at = lock_on_other(member, tables, LockTimeout);
-		else if (!try_lock_on_later(member, tables, waited_ms, &locked_at))
+		*held_peer_has_schema_lock(call->member) = false;
+		if (!is_later)
+			lock_on_other(call, LockTimeout, index);
+		else if (!try_lock_on_later(call, waited_ms, index))
 		{
-			must_start_again = may_start_again;
-			if (!may_start_again)
-				ereport(NOTICE,
-						(errmsg("node \"%s\" is running another schema change: its writers do not wait for this one",
-								member->node_name),
-						 errdetail("Waiting for that node could deadlock.")));
+			if (may_start_again)
+				return false;
+			ereport(NOTICE,
+					(errmsg("node \"%s\" is running another schema change: its writers do not wait for this one",
+							call->member->node_name),
+					 errdetail("Waiting for that node could deadlock.")));
 		}
-		*index = Max(*index, locked_at);
 	}
-	pfree(status);
-	return !must_start_again;
+	replicated_schemas_lock_ddl(RowExclusiveLock);
+	return true;
+}
+
+/* Locks the tables wherever we have the schema change lock. Returns false if a connection was lost. */
+static bool
+lock_tables_at_once(const List *calls, const char *tables, uint64 *index)
+{
+	List	   *locked = NIL;
+	bool		all_answered = true;
+	ListCell   *cell;
+
+	foreach(cell, calls)
+		if (*held_peer_has_schema_lock(((PeerCall *) lfirst(cell))->member))
+			locked = lappend(locked, lfirst(cell));
+	call_hold_tables(locked, tables, LockTimeout);
+	foreach(cell, locked)
+	{
+		(void) read_answer(lfirst(cell), index);
+		all_answered &= ((PeerCall *) lfirst(cell))->answer != NULL;
+	}
+	return all_answered;
 }
 
 static void
@@ -244,11 +240,19 @@ lock_everywhere(const char *tables)
 	 */
 	bool		may_start_again = !cluster_locks_are_held();
 
-	while (!lock_in_order(tables, may_start_again, &waited_ms, &index))
+	/* The schema change lock is lost with a connection, and must be taken again by the same rules. */
+	for (int attempt = 0; attempt < ATTEMPTS; attempt++)
 	{
-		held_peers_release();
-		replicated_schemas_unlock_ddl(RowExclusiveLock);
-		may_start_again = !remote_waits_are_blocked_by_me();
+		List	   *calls;
+
+		while (!lock_in_order(calls = other_data_nodes(), may_start_again, &waited_ms, &index))
+		{
+			held_peers_release();
+			replicated_schemas_unlock_ddl(RowExclusiveLock);
+			may_start_again = !remote_waits_are_blocked_by_me();
+		}
+		if (strcmp(tables, NO_TABLES) == 0 || lock_tables_at_once(calls, tables, &index))
+			break;
 	}
 
 	/* The statement must see all rows that other nodes committed before the locks were granted. */
@@ -277,21 +281,13 @@ cluster_locks_take(const List *tables)
 void
 cluster_locks_await_holders(const List *tables, bool with_dependents)
 {
-	NodeStatus *status;
+	List	   *calls;
 
 	if (tables == NIL || log_format_in_force() < LOG_FORMAT_DDL_STEPS)
 		return;
-	status = palloc(sizeof(NodeStatus));
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
-	{
-		const MemberState *member = &status->members[i];
-		char	   *why_not = NULL;
 
-		/* On a node that does not answer, apply aborts them after the grace period. */
-		if (member->node_id != QuorumShmem->identity.node_id && !member->is_witness &&
-			!known_node_is_lost(member->node_id))
-			(void) call_hold_tables(member, describe_tables(tables, true, with_dependents), LockTimeout, &why_not);
-	}
-	pfree(status);
+	/* On a node that does not answer, apply aborts them after the grace period. */
+	calls = other_data_nodes();
+	held_peers_open(calls);
+	call_hold_tables(calls, describe_tables(tables, true, with_dependents), LockTimeout);
 }

@@ -203,13 +203,6 @@ confirm_is_needed(void)
 	return has_replica;
 }
 
-/* Reports also arrive by way of other nodes, and so do answers: no direct link is needed. */
-static bool
-is_in_contact(const MemberState *member)
-{
-	return member->reachable || !known_node_is_lost(member->node_id);
-}
-
 /*
  * A node that needs a copy cannot answer before it has one, and the copy waits for this transaction.
  * Between its attempts, the node shows only by an error and by its lag.
@@ -226,7 +219,7 @@ state_of_any(const MemberState *member)
 {
 	KnownNode	node;
 
-	if (!is_in_contact(member))
+	if (!member_is_in_contact(member))
 		return REPLICA_LOST;
 	if (known_nodes_find(member->node_id, &node) &&
 		(node.report.trouble == TROUBLE_STOPPED || node.report.trouble == TROUBLE_NOT_APPLYING ||
@@ -283,7 +276,7 @@ choose_replicas(Confirmation *confirmation, ReplicaState best)
 			ask(confirmation, &confirmation->status.members[i]);
 }
 
-/* is_in_contact() compares reports with each other, so it does not notice that the only other node is down. */
+/* member_is_in_contact() compares reports with each other, so it does not notice that the only other node is down. */
 static bool
 has_fresh_report(const MemberState *member)
 {
@@ -472,7 +465,7 @@ has_quorum_without_replicas(const NodeStatus *status)
 
 	for (int i = 0; i < status->member_count; i++)
 		if (status->members[i].is_witness && status->members[i].is_voter &&
-			is_in_contact(&status->members[i]))
+			member_is_in_contact(&status->members[i]))
 			votes++;
 	return votes >= status->quorum_size;
 }

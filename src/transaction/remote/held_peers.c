@@ -26,16 +26,24 @@
 
 #include "base/util/monotonic_clock.h"
 #include "ipc/positions/position.h"
+#include "ipc/status/known_nodes.h"
 #include "transaction/remote/held_peers.h"
 
 #define TIMEOUT_MS 1000
 #define CACHE_MS 1000
+
+/* Timeouts are disabled, since the local transaction may take arbitrarily long. */
+#define BEGIN_SQL "BEGIN ISOLATION LEVEL READ COMMITTED, READ WRITE;" \
+	" SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings WHERE name IN" \
+	" ('idle_in_transaction_session_timeout', 'statement_timeout', 'transaction_timeout'," \
+	" 'client_connection_check_interval')"
 
 typedef struct HeldPeer
 {
 	uint32		node_id;		/* 0: free */
 	MemoryContext context;		/* of the connection */
 	PeerConnection *connection; /* NULL if not connected */
+	bool		has_schema_lock;
 	bool		is_cached;		/* kept from an earlier transaction, and idle */
 	volatile int socket;		/* while cached; -1 after it was shut down */
 } HeldPeer;
@@ -57,36 +65,40 @@ close_peer(HeldPeer *peer)
 }
 
 static void
-begin(PeerConnection *connection)
-{
-	(void) peer_query(connection, "BEGIN ISOLATION LEVEL READ COMMITTED, READ WRITE", 0, NULL);
-}
-
-static HeldPeer *
-connect_and_begin(HeldPeer *peer, const MemberState *member, char **why_not)
+begin_login(HeldPeer *peer, const MemberState *member)
 {
 	MemoryContext old_context;
 
-	holds_any = true;
+	close_peer(peer);
 	peer->node_id = member->node_id;
 	peer->context = AllocSetContextCreate(TopMemoryContext, "quorum held peer", ALLOCSET_SMALL_SIZES);
 	old_context = MemoryContextSwitchTo(peer->context);
-	peer->connection = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), why_not);
+	peer->connection = peer_begin_login(member->conninfo, psprintf("node \"%s\"", member->node_name));
 	MemoryContextSwitchTo(old_context);
-	if (peer->connection == NULL)
+}
+
+/* Sets call->answer, or clears call->peer; see held_peers_ask(). */
+static void
+receive_answer(PeerCall *call, PeerResult *(*receive) (PeerConnection *peer))
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
 	{
-		*why_not = pstrdup(*why_not);
-		close_peer(peer);
-		return NULL;
+		call->answer = call->peer != NULL ? receive(call->peer) : NULL;
 	}
-	/* Disable timeouts, since the local transaction may take arbitrarily long. */
-	(void) peer_query(peer->connection,
-					  "SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings "
-					  "WHERE name IN "
-					  "('idle_in_transaction_session_timeout', 'statement_timeout', "
-					  "'transaction_timeout', 'client_connection_check_interval')", 0, NULL);
-	begin(peer->connection);
-	return peer;
+	PG_CATCH();
+	{
+		/* A missing node does no harm, but a lock timeout or a cancel must fail the statement. */
+		if (geterrcode() != ERRCODE_CONNECTION_FAILURE && geterrcode() != ERRCODE_ADMIN_SHUTDOWN &&
+			geterrcode() != ERRCODE_UNDEFINED_FUNCTION && geterrcode() != ERRCODE_UNDEFINED_SCHEMA)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(context);
+		FlushErrorState();
+		call->answer = NULL;
+		call->peer = NULL;
+	}
+	PG_END_TRY();
 }
 
 /* ---- cached connections ---- */
@@ -120,12 +132,9 @@ cache_connection(HeldPeer *peer)
 static bool
 reuse_connection(HeldPeer *peer)
 {
-	holds_any = true;
 	peer->is_cached = false;	/* from here on, the timer leaves it alone */
-	if (peer->socket < 0 || !peer_is_idle(peer->connection))
-		return false;
-	begin(peer->connection);
-	return true;
+	peer->has_schema_lock = false;
+	return peer->socket >= 0 && peer_is_idle(peer->connection);
 }
 
 /* ---- the end of the transaction ---- */
@@ -139,7 +148,13 @@ wait_until_applied(void)
 	snprintf(sql, sizeof(sql), "SELECT quorum.wait_for(" UINT64_FORMAT "); COMMIT", position_last_committed());
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		if (peers[i].connection != NULL && !peers[i].is_cached)
-			peer_send_last(peers[i].connection, sql);
+		{
+			/* After an error that was caught, a login or a query may still be under way. */
+			if (peer_is_in_transaction(peers[i].connection))
+				peer_send_last(peers[i].connection, sql);
+			else
+				close_peer(&peers[i]);
+		}
 	for (int i = 0; i < QUORUM_MAX_MEMBERS; i++)
 		if (peers[i].connection != NULL && !peers[i].is_cached && peer_has_answered(peers[i].connection, deadline))
 			cache_connection(&peers[i]);
@@ -183,16 +198,117 @@ slot_of(uint32 node_id)
 	return place;
 }
 
+static int
+compare_members(const void *left, const void *right)
+{
+	uint32		left_id = ((const MemberState *) left)->node_id;
+	uint32		right_id = ((const MemberState *) right)->node_id;
+
+	return left_id < right_id ? -1 : left_id > right_id;
+}
+
+List *
+other_data_nodes(void)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	PeerCall   *call = palloc0(QUORUM_MAX_MEMBERS * sizeof(PeerCall));
+	List	   *calls = NIL;
+
+	shmem_get_status(status);
+	qsort(status->members, status->member_count, sizeof(MemberState), compare_members);
+	for (int i = 0; i < status->member_count; i++)
+	{
+		call[i].member = &status->members[i];
+		if (call[i].member->node_id != shmem_node_id() && !call[i].member->is_witness)
+			calls = lappend(calls, &call[i]);
+	}
+	return calls;
+}
+
+/* Like held_peers_open(), but it also dials a member that has never reported, if dials_unknown. */
+static void
+open_peers(const List *calls, bool dials_unknown)
+{
+	List	   *logins = NIL;
+	List	   *beginning = NIL;
+	ListCell   *cell;
+
+	holds_any = true;
+	foreach(cell, calls)
+	{
+		PeerCall   *call = lfirst(cell);
+		const MemberState *member = call->member;
+		HeldPeer   *peer = slot_of(member->node_id);
+
+		call->peer = NULL;
+		if (call->why_not != NULL ||
+			(dials_unknown ? member_has_fallen_silent(member) : known_node_is_lost(member->node_id)))
+			continue;
+		if (peer->connection == NULL ||
+			!(peer->is_cached ? reuse_connection(peer) : peer_is_in_transaction(peer->connection)))
+		{
+			begin_login(peer, member);
+			logins = lappend(logins, peer->connection);
+		}
+		call->peer = peer->connection;
+		if (!peer_is_in_transaction(call->peer))
+			beginning = lappend(beginning, call);
+	}
+	if (logins != NIL)
+		peer_await_logins(logins, PEER_CONNECT_TIMEOUT_MS);
+	foreach(cell, beginning)
+	{
+		PeerCall   *call = lfirst(cell);
+
+		call->why_not = peer_login_failure(call->peer, PEER_CONNECT_TIMEOUT_MS);
+		if (call->why_not == NULL)
+			peer_send_last(call->peer, BEGIN_SQL);
+		else
+		{
+			close_peer(slot_of(call->member->node_id));
+			call->peer = NULL;
+		}
+	}
+	foreach(cell, beginning)
+		receive_answer(lfirst(cell), peer_receive);
+}
+
+void
+held_peers_open(const List *calls)
+{
+	open_peers(calls, false);
+}
+
+void
+held_peers_ask(const List *calls, const char *sql, int parameter_count, const char *const *parameters)
+{
+	ListCell   *cell;
+
+	foreach(cell, calls)
+	{
+		PeerCall   *call = lfirst(cell);
+
+		if (call->peer == NULL || known_node_is_lost(call->member->node_id) ||
+			!peer_send(call->peer, sql, parameter_count, parameters))
+			call->peer = NULL;
+	}
+	foreach(cell, calls)
+		receive_answer(lfirst(cell), peer_receive_patiently);
+}
+
 PeerConnection *
 held_peer(const MemberState *member, char **why_not)
 {
-	HeldPeer   *peer = slot_of(member->node_id);
+	PeerCall	call = {member};
 
-	if (peer->connection != NULL && !peer->is_cached && peer_is_in_transaction(peer->connection))
-		return peer->connection;
-	if (peer->connection != NULL && peer->is_cached && reuse_connection(peer))
-		return peer->connection;
-	close_peer(peer);
-	peer = connect_and_begin(peer, member, why_not);
-	return peer != NULL ? peer->connection : NULL;
+	open_peers(list_make1(&call), true);
+	if (call.peer == NULL)
+		*why_not = call.why_not != NULL ? call.why_not : pstrdup("The node does not answer.");
+	return call.peer;
+}
+
+bool *
+held_peer_has_schema_lock(const MemberState *member)
+{
+	return &slot_of(member->node_id)->has_schema_lock;
 }

@@ -11,11 +11,39 @@
 #include "access/xact.h"
 #include "transaction/remote/peer_query.h"
 
+/* A member's part in a request that goes to several at once. */
+typedef struct PeerCall
+{
+	const MemberState *member;
+	PeerConnection *peer;		/* NULL if there is no connection */
+	char	   *why_not;		/* if the login has failed; it is not tried again for this call */
+	PeerResult *answer;			/* to the last request; NULL if there is none */
+} PeerCall;
+
+/* Returns a PeerCall for each of the other data nodes, in the order of their IDs. */
+extern List *other_data_nodes(void);
+
+/*
+ * Opens a transaction on each of these members that has none yet, on all at once.  A member that is
+ * known to be lost is not dialed.  A login takes many round trips, so call this before locking tables.
+ */
+extern void held_peers_open(const List *calls);
+
+/*
+ * Runs a query on all members that held_peers_open() has reached, at once and without a time limit.
+ * There is no answer if the connection is lost, or if the member's database lacks a function: the
+ * extension is too old, or the node is still creating or copying the database.  Other errors are raised.
+ */
+extern void held_peers_ask(const List *calls, const char *sql, int parameter_count, const char *const *parameters);
+
 /*
  * Returns a connection with an open transaction, which the caller must not close.  Returns NULL,
  * with the reason in *why_not, if the member cannot be reached.
  */
 extern PeerConnection *held_peer(const MemberState *member, char **why_not);
+
+/* A flag for cluster_locks.c, which is cleared when the transaction on that member is lost or ends. */
+extern bool *held_peer_has_schema_lock(const MemberState *member);
 
 /* Closes this transaction's connections, which releases the locks taken through them. */
 extern void held_peers_release(void);

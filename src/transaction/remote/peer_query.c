@@ -45,6 +45,7 @@ struct PeerConnection
 	PGconn	   *conn;			/* NULL once closed */
 	char	   *target;
 	int			query_timeout_ms;
+	PostgresPollingStatusType login;	/* what the attempt to connect waits for, or its end */
 	bool		was_accepted;	/* something listens at the address */
 	char	   *copied;			/* libpq's buffer with the message that was returned last, or NULL */
 	MemoryContextCallback on_reset;
@@ -182,27 +183,70 @@ peer_set_query_timeout(PeerConnection *peer, int timeout_ms)
 	peer->query_timeout_ms = timeout_ms;
 }
 
+/* Waits until one of the attempts can go on, and advances it.  Returns false if none is under way. */
+static bool
+advance_logins(const List *peers, long timeout_ms)
+{
+	WaitEventSet *set = create_wait_event_set(list_length(peers) + 2);
+	WaitEvent	event = {0};
+	bool		is_under_way = false;
+	ListCell   *cell;
+
+	/* libpq may change the socket at each step, so the set cannot be kept. */
+	AddWaitEventToSet(set, WL_LATCH_SET, PGINVALID_SOCKET, MyLatch, NULL);
+	AddWaitEventToSet(set, WL_EXIT_ON_PM_DEATH, PGINVALID_SOCKET, NULL, NULL);
+	foreach(cell, peers)
+	{
+		PeerConnection *peer = lfirst(cell);
+
+		if (peer->login != PGRES_POLLING_READING && peer->login != PGRES_POLLING_WRITING)
+			continue;
+		AddWaitEventToSet(set, peer->login == PGRES_POLLING_READING ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE,
+						  PQsocket(peer->conn), NULL, peer);
+		is_under_way = true;
+	}
+	if (is_under_way)
+		(void) WaitEventSetWait(set, timeout_ms, &event, 1, quorum_wait(WAIT_OTHER_NODE));
+	FreeWaitEventSet(set);
+	if (event.events & WL_LATCH_SET)
+	{
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	else if (event.user_data != NULL)
+	{
+		PeerConnection *peer = event.user_data;
+
+		peer->was_accepted |= PQstatus(peer->conn) != CONNECTION_STARTED;
+		peer->login = PQconnectPoll(peer->conn);
+	}
+	return is_under_way;
+}
+
+void
+peer_await_logins(const List *peers, int timeout_ms)
+{
+	Deadline	deadline = deadline_in_ms(timeout_ms);
+
+	while (!deadline_has_passed(deadline) && (must_give_up == NULL || !must_give_up()) &&
+		   advance_logins(peers, ms_until(deadline)))
+		continue;
+}
+
+char *
+peer_login_failure(PeerConnection *peer, int timeout_ms)
+{
+	if (peer->login == PGRES_POLLING_FAILED)
+		return pchomp(PQerrorMessage(peer->conn));
+	return peer->login == PGRES_POLLING_OK ? NULL : psprintf("No answer within %d seconds.", timeout_ms / 1000);
+}
+
 /* Drives the connection attempt to its end; NULL if it is established, else why it is not. */
 static char *
 finish_connecting(PeerConnection *peer, int timeout_ms)
 {
-	Deadline	deadline = deadline_in_ms(timeout_ms);
-	PostgresPollingStatusType status = PGRES_POLLING_WRITING;	/* libpq: as if PQconnectPoll had said so */
-
-	if (PQstatus(peer->conn) == CONNECTION_BAD)
-		return pchomp(PQerrorMessage(peer->conn));
-	while (status != PGRES_POLLING_OK)
-	{
-		int			wanted = (status == PGRES_POLLING_READING) ? WL_SOCKET_READABLE : WL_SOCKET_WRITEABLE;
-
-		if (!wait_for_socket(peer, wanted, deadline))
-			return psprintf("No answer within %d seconds.", timeout_ms / 1000);
-		peer->was_accepted |= PQstatus(peer->conn) != CONNECTION_STARTED;
-		status = PQconnectPoll(peer->conn);
-		if (status == PGRES_POLLING_FAILED)
-			return pchomp(PQerrorMessage(peer->conn));
-	}
-	return NULL;
+	peer_await_logins(list_make1(peer), timeout_ms);
+	return peer_login_failure(peer, timeout_ms);
 }
 
 /*
@@ -253,7 +297,21 @@ create_connection(const char *conninfo, const char *user, const char *database, 
 	}
 	MemoryContextRegisterResetCallback(CurrentMemoryContext, &peer->on_reset);
 	PQsetNoticeProcessor(peer->conn, ignore_notice, NULL);
+	peer->login = PQstatus(peer->conn) == CONNECTION_BAD ? PGRES_POLLING_FAILED : PGRES_POLLING_WRITING;
 	return peer;
+}
+
+/* NULL stands for the database of the conninfo. */
+static const char *
+same_database(void)
+{
+	return own_database_tag() != 0 ? get_database_name(MyDatabaseId) : NULL;
+}
+
+PeerConnection *
+peer_begin_login(const char *conninfo, const char *target)
+{
+	return create_connection(conninfo, NULL, same_database(), target);
 }
 
 LoginResult
@@ -294,9 +352,7 @@ peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 PeerConnection *
 peer_connect(const char *conninfo, const char *user, const char *target, char **why_not)
 {
-	const char *database = own_database_tag() != 0 ? get_database_name(MyDatabaseId) : NULL;
-
-	return peer_connect_to(conninfo, user, database, target, why_not);
+	return peer_connect_to(conninfo, user, same_database(), target, why_not);
 }
 
 PeerConnection *
@@ -391,14 +447,12 @@ next_result(PeerConnection *peer, Deadline deadline)
 }
 
 PeerResult *
-peer_query(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+peer_receive(PeerConnection *peer)
 {
 	Deadline	deadline = deadline_in_ms(peer->query_timeout_ms);
 	PeerResult *answer = NULL;
 	PGresult   *result;
 
-	if (!PQsendQueryParams(peer->conn, sql, parameter_count, NULL, parameters, NULL, NULL, 0))
-		raise_lost_connection(peer);
 	while ((result = next_result(peer, deadline)) != NULL)
 	{
 		ExecStatusType status = PQresultStatus(result);
@@ -412,6 +466,20 @@ peer_query(PeerConnection *peer, const char *sql, int parameter_count, const cha
 	if (answer == NULL)
 		raise_lost_connection(peer);
 	return answer;
+}
+
+bool
+peer_send(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+{
+	return PQsendQueryParams(peer->conn, sql, parameter_count, NULL, parameters, NULL, NULL, 0);
+}
+
+PeerResult *
+peer_query(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+{
+	if (!peer_send(peer, sql, parameter_count, parameters))
+		raise_lost_connection(peer);
+	return peer_receive(peer);
 }
 
 /* A server that is cut off in silence leaves the connection open. */
@@ -438,16 +506,24 @@ watch_link(PeerConnection *peer)
 }
 
 PeerResult *
-peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+peer_receive_patiently(PeerConnection *peer)
 {
 	int			query_timeout_ms = peer->query_timeout_ms;
 	PeerResult *answer;
 
 	watch_link(peer);
 	peer->query_timeout_ms = INT_MAX;
-	answer = peer_query(peer, sql, parameter_count, parameters);
+	answer = peer_receive(peer);
 	peer->query_timeout_ms = query_timeout_ms;
 	return answer;
+}
+
+PeerResult *
+peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+{
+	if (!peer_send(peer, sql, parameter_count, parameters))
+		raise_lost_connection(peer);
+	return peer_receive_patiently(peer);
 }
 
 void
@@ -519,7 +595,5 @@ peer_copy_next(PeerConnection *peer, int *length)
 bool
 peer_extension_is_at_least(PeerConnection *peer, const char *version)
 {
-	return peer_query(peer, "SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'"
-					  " AND pg_catalog.string_to_array(extversion, '.')::int[] >="
-					  " pg_catalog.string_to_array($1, '.')::int[]", 1, &version)->row_count > 0;
+	return peer_query(peer, EXTENSION_IS_AT_LEAST_QUERY, 1, &version)->row_count > 0;
 }

@@ -10,6 +10,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #define PEER_CONNECT_TIMEOUT_MS 10000
 #define PEER_QUERY_TIMEOUT_MS 60000
 
@@ -33,6 +35,14 @@ extern PeerConnection *peer_connect(const char *conninfo, const char *user, cons
 extern PeerConnection *peer_connect_to(const char *conninfo, const char *user, const char *database,
 									   const char *target, char **why_not);
 
+/*
+ * peer_connect() in steps, for several servers at once.  After the wait, peer_login_failure() returns
+ * NULL for each connection that is established.
+ */
+extern PeerConnection *peer_begin_login(const char *conninfo, const char *target);
+extern void peer_await_logins(const List *peers, int timeout_ms);
+extern char *peer_login_failure(PeerConnection *peer, int timeout_ms);
+
 typedef enum LoginResult
 {
 	LOGIN_WORKS,
@@ -53,6 +63,11 @@ extern PeerResult *peer_query(PeerConnection *peer, const char *sql, int paramet
 
 /* The same for one that waits there for others, as long as these take: without a limit, but for a peer that is lost. */
 extern PeerResult *peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
+
+/* These two in steps, for several servers at once.  peer_send() returns false if the connection is lost. */
+extern bool peer_send(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
+extern PeerResult *peer_receive(PeerConnection *peer);
+extern PeerResult *peer_receive_patiently(PeerConnection *peer);
 
 /*
  * From now on this process's waits end as if they had timed out once the condition holds.  Whoever
@@ -93,6 +108,8 @@ extern bool peer_is_idle(PeerConnection *peer);
 extern int	peer_socket(PeerConnection *peer);
 
 /* The version of the extension, such as "1.2", decides which functions a peer has. */
+#define EXTENSION_IS_AT_LEAST_QUERY "SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'" \
+	" AND pg_catalog.string_to_array(extversion, '.')::int[] >= pg_catalog.string_to_array($1, '.')::int[]"
 extern bool peer_extension_is_at_least(PeerConnection *peer, const char *version);
 
 #endif							/* QUORUM_PEER_QUERY_H */
