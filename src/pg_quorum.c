@@ -54,6 +54,7 @@
 #include "ipc/status/config_digest.h"
 #include "ipc/apply/database_tasks.h"
 #include "ipc/status/failover_watch.h"
+#include "ipc/flow/contested_keys.h"
 #include "ipc/flow/flow_control.h"
 #include "ipc/status/known_nodes.h"
 #include "ipc/services/lease_clock.h"
@@ -182,6 +183,7 @@ static const SharedArea *const shared_areas[] = {
 	&marked_commits_area,
 	&lease_clock_area,
 	&known_nodes_area,
+	&contested_keys_area,
 	&session_signal_area,
 	&stale_rows_area,
 };

@@ -698,6 +698,8 @@ pre_commit(void)
 	 */
 	gate.flow = capture_is_empty() || capture_changes_schema() ?
 		(FlowPass) {0} : flow_control_wait(change_store_length());
+	if (writer_is_multi_primary() && !capture_is_empty() && !capture_changes_schema())
+		certified_keys_let_losers_pass();
 	sequence_commit_prepare();
 	notifications_prepare_own_entry();
 	if (capture_is_empty() && !lock_guard_exists())
