@@ -46,6 +46,7 @@
 #include "tables/apply_internal.h"
 #include "tables/own_indexes.h"
 #include "tables/quick_update.h"
+#include "tables/removed_keys.h"
 #include "tables/whole_row.h"
 
 /* A table that the current local transaction writes. */
@@ -364,6 +365,7 @@ update_row(OpenTable *table, WriteSetReader *reader)
 	if (concerned != INDEXES_NONE)
 		own_indexes_insert(table->result, table->are_own, table->new_slot, table->estate, true, concerned);
 	whole_row_note_stored(&table->finder, table->new_slot);
+	removed_keys_note(table->relation, table->found_slot, table->new_slot);
 	ExecClearTuple(table->found_slot);
 }
 
@@ -380,6 +382,7 @@ delete_row(OpenTable *table, WriteSetReader *reader)
 		simple_table_tuple_delete(table->relation, &table->found_slot->tts_tid, table->estate->es_snapshot);
 	}
 	service_changes_note(table->relation, table->found_slot, NULL, true);
+	removed_keys_note(table->relation, table->found_slot, NULL);
 	ExecClearTuple(table->found_slot);
 }
 

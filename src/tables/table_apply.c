@@ -64,6 +64,7 @@
 #include "tables/existing_copy.h"
 #include "tables/name_conflicts.h"
 #include "tables/referenced_rows.h"
+#include "tables/removed_keys.h"
 #include "tables/table_definition.h"
 #include "tables/table_dependents.h"
 
@@ -441,6 +442,7 @@ activate_table(uint64 table_id, int64 row_count, uint64 log_index)
 	replicated_table_activate_locally(relid, table_id, row_count);
 	(void) interleaving_begin(relid);
 	replicated_table_set_activated_index(table_id, log_index);
+	removed_keys_note_table(relid);
 }
 
 /* ---- TRUNCATE ---- */
@@ -555,6 +557,7 @@ delete_from_tables(List *relations, bool restarts_identity)
 	foreach(cell, relations)
 	{
 		table_apply_delete_rows(lfirst(cell));
+		removed_keys_note_table(RelationGetRelid((Relation) lfirst(cell)));
 		if (restarts_identity)
 			restart_sequences(lfirst(cell));
 	}

@@ -8,7 +8,7 @@ SELECT has_role('quorum_admin');
 SELECT has_role('quorum_peer');
 SELECT has_role('quorum_client');
 
-SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health',
+SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl',
 	'suspended_table', 'suspended_key']);
 SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',

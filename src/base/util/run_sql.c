@@ -52,7 +52,7 @@ execute_as_own(const char *sql, const SqlOptions *options)
 	bool		outer = is_running;
 	volatile int code = 0;
 
-	is_running = true;
+	is_running = (options->flags & SQL_FIRES_TRIGGERS) == 0;
 	PG_TRY();
 	{
 		code = execute(sql, options);

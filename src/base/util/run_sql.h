@@ -13,6 +13,7 @@
 #define SQL_READ_ONLY		0x02	/* under the active snapshot */
 #define SQL_LATEST_SNAPSHOT 0x04	/* sees all that is committed, at any isolation level */
 #define SQL_RAW_BYTEA		0x08	/* all columns are bytea; do not convert them to text */
+#define SQL_FIRES_TRIGGERS	0x10	/* users' statements may run inside, so sql_is_running() is false */
 
 typedef struct SqlOptions
 {

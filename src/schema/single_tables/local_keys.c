@@ -16,6 +16,7 @@
 #include "base/util/internal_identity.h"
 #include "base/util/run_sql.h"
 #include "schema/single_tables/local_keys.h"
+#include "tables/removed_keys.h"
 
 bool
 local_keys_note_access(ObjectAccessType access, Oid class_id, Oid object_id, void *argument)
@@ -43,6 +44,9 @@ local_keys_note_access(ObjectAccessType access, Oid class_id, Oid object_id, voi
 		ereport(WARNING,
 				(errmsg("foreign key \"%s\" of local table \"%s\" references replicated table \"%s\"",
 						NameStr(key->conname), get_rel_name(key->conrelid), get_rel_name(key->confrelid)),
+				 OidIsValid(removed_keys_table()) && relation_is_single_table(key->confrelid) ?
+				 errdetail("The key cannot prevent another node from deleting or changing a referenced row. "
+						   "Its actions then run a moment later.") :
 				 errdetail("The key is not checked, and its actions do not run, when another node deletes or "
 						   "changes a referenced row."),
 				 errhint("Replicate the referencing table too, or watch quorum.problems for \"orphaned_rows\".")));
