@@ -69,6 +69,7 @@
 #include "schema/roles/peer_role_guard.h"
 #include "schema/single_tables/cascade.h"
 #include "schema/single_tables/former_names.h"
+#include "schema/single_tables/local_changes.h"
 #include "schema/single_tables/local_keys.h"
 #include "schema/single_tables/restore_guard.h"
 #include "schema/types/type_oids.h"
@@ -137,6 +138,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	repeated_reindex_utility,	/* like the next one */
 	clustered_index_utility,	/* may commit, so the next step must have finished */
 	validity_utility,			/* what it logs follows the statement itself */
+	local_changes_utility,		/* like the next one */
 	ddl_capture_utility,		/* sees the statement as the client wrote it */
 	large_objects_utility,		/* what it captures precedes the statement, whose cluster locks are held */
 	building_utility,			/* makes CREATE INDEX another statement, which those behind it judge */

@@ -104,6 +104,12 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 		"be wrong. Then set the property again in a migration, or resync the nodes that are wrong.",
 		.keeps_rank = true
 	},
+	[PROBLEM_ACCESS_DIFFERS] = {
+		"access_differs", "has other privileges, row security or domains for a marked table than the leader",
+		"A write that one node accepts reaches all. Unless the difference is intended, repeat the GRANT, "
+		"REVOKE, policy or ALTER DOMAIN on every node.",
+		.keeps_rank = true
+	},
 	[PROBLEM_RESTART_WOULD_LEAVE] = {
 		"restart_would_leave", "would start again without its cluster, and look like a primary",
 		"Before that node restarts, restore pg_quorum in shared_preload_libraries, or quorum.database."

@@ -147,12 +147,12 @@ take_snapshots(PeerConnection *peer)
 
 /* Values stay out of it, because every role can read quorum.problems. */
 static void
-describe(const List *differences)
+describe(const List *differences, char *text)
 {
 	const DefinitionDifference *first = linitial(differences);
 	int			others = list_length(differences) - 1;
 
-	snprintf(result.difference, sizeof(result.difference), "%s (%s)%s", first->line.object,
+	snprintf(text, PROBLEM_DETAIL_BYTES, "%s (%s)%s", first->line.object,
 			 first->line.property, others > 0 ? psprintf(" and %d more", others) : "");
 }
 
@@ -160,6 +160,7 @@ static void
 compare_snapshots(PeerConnection *peer)
 {
 	List	   *differences = NIL;
+	List	   *of_access = NIL;
 
 	peer_set_query_timeout(peer, READ_TIMEOUT_MS);
 
@@ -175,10 +176,13 @@ compare_snapshots(PeerConnection *peer)
 		differences = verify_all_definitions(peer, &here, there);
 	}
 	if (own_database_tag() == 0 && !database_is_replicated())
-		(void) verify_marked_tables(peer, &differences);
+		result.has_marked_tables = verify_marked_tables(peer, MARKED_TABLES, &differences) &&
+			verify_marked_tables(peer, MARKED_ACCESS, &of_access) && list_marked_tables() != NIL;
 	pinned_catalog_check_files();
 	if (differences != NIL)
-		describe(differences);
+		describe(differences, result.difference);
+	if (of_access != NIL)
+		describe(of_access, result.access_difference);
 	result.is_compared = true;
 }
 

@@ -4,7 +4,8 @@
  *
  * That happens every quorum.check_interval.  A database that differs is compared more often, so that
  * the report ends soon after the difference.  The results are the memory of one process, so the first
- * comparison after a start does not wait for a whole interval either.
+ * comparison after a start does not wait for a whole interval either.  Nor do marked tables, whose
+ * privileges any GRANT or REVOKE can make differ.
  *
  * Locks: those of the catalogs.
  */
@@ -139,9 +140,13 @@ collect_result(void)
 	result = schema_checker_result();
 	if (result.is_compared)
 		strlcpy(database->difference, result.difference, sizeof(database->difference));
+	if (result.is_compared && database->oid == MyDatabaseId)
+		node_problem_set_or_clear(PROBLEM_ACCESS_DIFFERS, result.access_difference[0] != '\0' ? result.access_difference : NULL);
 	database->waits_since = monotonic_us();
-	database->delay_ms = result.is_compared && result.difference[0] == '\0' ? PG_INT64_MAX :
-		Max(REPEAT_DELAY_MS, REST_FACTOR * ms_since(started_at));
+	if (!result.is_compared || result.difference[0] != '\0' || result.access_difference[0] != '\0')
+		database->delay_ms = Max(REPEAT_DELAY_MS, REST_FACTOR * ms_since(started_at));
+	else
+		database->delay_ms = result.has_marked_tables ? FIRST_DELAY_MS : PG_INT64_MAX;
 	return true;
 }
 
@@ -185,7 +190,8 @@ follow_leader(uint32 leader_id, const KnownNode *nodes, int node_count)
 		running_in = InvalidOid;
 	}
 	for (int i = 0; i < node_count; i++)
-		differed |= (nodes[i].report.problems.kinds & PROBLEM_BIT(PROBLEM_DEFINITIONS_DIFFER)) != 0;
+		differed |= (nodes[i].report.problems.kinds &
+					 (PROBLEM_BIT(PROBLEM_DEFINITIONS_DIFFER) | PROBLEM_BIT(PROBLEM_ACCESS_DIFFERS))) != 0;
 }
 
 /* A node that is copying has no state that it shares with the leader.  This node comes first. */
@@ -254,6 +260,8 @@ schema_schedule_run(void)
 	else
 		list_databases();
 	follow_leader(leader_id, nodes, node_count);
+	if (leader_id == identity.node_id || databases == NIL)
+		node_problem_clear(PROBLEM_ACCESS_DIFFERS);
 	if (leader_id == identity.node_id)
 	{
 		ListCell   *cell;

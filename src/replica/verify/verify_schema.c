@@ -45,9 +45,6 @@
 #define LOCK_TIMEOUT_MS 3000
 #define LOCK_POLL_MS 20
 
-/* As a relation's name without a schema, it stands for all marked tables. */
-#define MARKED_TABLES "*"
-
 PG_FUNCTION_INFO_V1(quorum_definition_lines);
 PG_FUNCTION_INFO_V1(quorum_verify_schema);
 
@@ -88,7 +85,7 @@ note_marked_table(Oid relid)
 		marked_tables = lappend_oid(marked_tables, relid);
 }
 
-static List *
+List *
 list_marked_tables(void)
 {
 	marked_tables = NIL;
@@ -127,8 +124,9 @@ read_and_unlock(const char *schema_name, const char *relation_name, Oid marked_t
 	{
 		if (OidIsValid(marked_table) && !catalog_is_pinned())
 			hold_off_ddl(marked_table, AccessShareLock);
-		lines = OidIsValid(marked_table) ? definitions_of_marked_table(marked_table) :
-			read_locked(schema_name, relation_name);
+		lines = !OidIsValid(marked_table) ? read_locked(schema_name, relation_name) :
+			strcmp(relation_name, MARKED_ACCESS) == 0 ? definitions_of_marked_access(marked_table) :
+			definitions_of_marked_table(marked_table);
 	}
 	PG_CATCH();
 	{
@@ -144,7 +142,7 @@ read_and_unlock(const char *schema_name, const char *relation_name, Oid marked_t
  * the answer of a node without marked tables from that of an older release, which is empty.
  */
 static List *
-read_marked_tables(void)
+read_marked_tables(const char *parts)
 {
 	static DefinitionLine heading = {"marked tables", "included", "true", DEFINITION_GENERAL};
 	List	   *lines = list_make1(&heading);
@@ -152,7 +150,7 @@ read_marked_tables(void)
 	ListCell   *cell;
 
 	foreach(cell, list_marked_tables())
-		lines = list_concat(lines, read_and_unlock("", "", lfirst_oid(cell)));
+		lines = list_concat(lines, read_and_unlock("", parts, lfirst_oid(cell)));
 	definitions_sort(lines);
 
 	/* Several columns may have the same enum. */
@@ -181,8 +179,8 @@ catch_up(uint64 index)
 static List *
 read_definitions(const char *schema_name, const char *relation_name)
 {
-	if (schema_name[0] == '\0' && strcmp(relation_name, MARKED_TABLES) == 0)
-		return read_marked_tables();
+	if (schema_name[0] == '\0' && (strcmp(relation_name, MARKED_TABLES) == 0 || strcmp(relation_name, MARKED_ACCESS) == 0))
+		return read_marked_tables(relation_name);
 	return replicated_schemas_exist() ? read_and_unlock(schema_name, relation_name, InvalidOid) : NIL;
 }
 
@@ -251,10 +249,10 @@ verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here, const 
 }
 
 bool
-verify_marked_tables(PeerConnection *peer, List **differences)
+verify_marked_tables(PeerConnection *peer, const char *parts, List **differences)
 {
-	NodeDefinitions here = {PG_MAJORVERSION_NUM, read_marked_tables()};
-	NodeDefinitions *there = definitions_ask(peer, "", MARKED_TABLES, catalog_is_pinned() ? 0 : turn_applied_index());
+	NodeDefinitions here = {PG_MAJORVERSION_NUM, read_marked_tables(parts)};
+	NodeDefinitions *there = definitions_ask(peer, "", parts, catalog_is_pinned() ? 0 : turn_applied_index());
 
 	if (there == NULL || there->lines == NIL)
 		return false;
@@ -286,7 +284,7 @@ compare_once(Comparison *comparison, PeerConnection *peer, List **found)
 	else
 	{
 		*found = verify_all_definitions(peer, &here, there);
-		comparison->omits_marked_tables = !verify_marked_tables(peer, found);
+		comparison->omits_marked_tables = !verify_marked_tables(peer, MARKED_TABLES, found);
 	}
 	return true;
 }

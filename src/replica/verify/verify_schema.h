@@ -16,11 +16,18 @@
 extern List *verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here,
 									const NodeDefinitions *there);
 
+/* As a relation's name without a schema, these stand for parts of all marked tables. */
+#define MARKED_TABLES "*"		/* the shared ones */
+#define MARKED_ACCESS "*access" /* see definitions_of_marked_access(); since release 1.5 */
+
 /*
- * Adds the differences in the shared parts of marked tables to that list.  Returns false if the peer
- * runs a release older than 1.4, which cannot describe them.
+ * Adds the differences in those parts to the list.  Returns false if the peer's release cannot describe
+ * them, as none before 1.4 can.
  */
-extern bool verify_marked_tables(PeerConnection *peer, List **differences);
+extern bool verify_marked_tables(PeerConnection *peer, const char *parts, List **differences);
+
+/* The OIDs of the users' marked tables. */
+extern List *list_marked_tables(void);
 
 /* For quorum.verify(): warns if the member defines a table of a replicated schema differently. */
 extern void verify_table_definition(Oid relid, const MemberState *member);

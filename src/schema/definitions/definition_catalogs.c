@@ -635,6 +635,15 @@ static const Property constraint_properties[] = {
 	{0}
 };
 
+static const Property policy_properties[] = {
+	PLAIN("command", "polcmd"),
+	PLAIN("permissive", "polpermissive"),
+	QUERY("using", "polqual", print_expression),
+	QUERY("with check", "polwithcheck", print_expression),
+	{"applies to", "polroles", DEFINITION_ACCESS, .list = list_roles},
+	{0}
+};
+
 const Catalog relation_parts[] = {
 	{AttributeRelationId,
 		PROPERTIES({"position", "attnum", DEFINITION_LAYOUT, .print = print_rank},
@@ -667,13 +676,7 @@ const Catalog relation_parts[] = {
 	{RewriteRelationId,
 		PROPERTIES(PLAIN("enabled", "ev_enabled"), QUERY("definition", "ev_action", print_rule)),
 		OBJECTS_IN(RewriteRelRulenameIndexId, "ev_class", "oid")},
-	{PolicyRelationId,
-		PROPERTIES(PLAIN("command", "polcmd"),
-				   PLAIN("permissive", "polpermissive"),
-				   QUERY("using", "polqual", print_expression),
-				   QUERY("with check", "polwithcheck", print_expression),
-				   {"applies to", "polroles", DEFINITION_ACCESS, .list = list_roles}),
-		OBJECTS_IN(PolicyPolrelidPolnameIndexId, "polrelid", "oid")},
+	{PolicyRelationId, policy_properties, NULL, OBJECTS_IN(PolicyPolrelidPolnameIndexId, "polrelid", "oid")},
 	{InheritsRelationId,
 		PROPERTIES({"child of", "inhparent", DEFINITION_GENERAL, .list = list_relation}),
 		DETAILS_IN(InheritsRelidSeqnoIndexId, "inhrelid", "inhparent")},
@@ -738,6 +741,29 @@ static const Catalog type_parts[] = {
 
 const Catalog marked_enum_catalog = {
 	TypeRelationId, PROPERTIES(PLAIN("name", "typname")), .parts = type_parts
+};
+
+const Catalog marked_access_catalog = {
+	RelationRelationId,
+	PROPERTIES(PLAIN("row security", "relrowsecurity"), PLAIN("forced row security", "relforcerowsecurity"),
+			   OWNER("relowner"), PRIVILEGES("relacl", list_relation_acl)),
+	.parts = (const Catalog[]) {
+		{AttributeRelationId, PROPERTIES(PRIVILEGES("attacl", list_plain_acl)),
+			is_hidden_column, OBJECTS_IN(AttributeRelidNumIndexId, "attrelid", "attnum")},
+		{PolicyRelationId, policy_properties, NULL, OBJECTS_IN(PolicyPolrelidPolnameIndexId, "polrelid", "oid")},
+		{0}
+	}
+};
+
+const Catalog marked_domain_catalog = {
+	TypeRelationId,
+	PROPERTIES(PRINTED("base type", "typbasetype", print_base_type), PLAIN("not null", "typnotnull"),
+			   SQL("default", "typdefaultbin", print_domain_default)),
+	.parts = (const Catalog[]) {
+		{ConstraintRelationId, PROPERTIES(SQL("definition", NULL, print_constraint)),
+			is_implied_constraint, OBJECTS_IN(ConstraintTypidIndexId, "contypid", "oid")},
+		{0}
+	}
 };
 
 static const Catalog function_parts[] = {

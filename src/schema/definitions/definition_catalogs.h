@@ -71,6 +71,10 @@ extern const Catalog marked_table_catalog;
 /* The same for an enum that such a table uses. */
 extern const Catalog marked_enum_catalog;
 
+/* What each node has for itself, but decides who may write such a table, and what. */
+extern const Catalog marked_access_catalog;
+extern const Catalog marked_domain_catalog;
+
 /* Returns false if the column is null.  *attribute, unless NULL, is set in either case. */
 extern bool catalog_row_value(const CatalogRow *row, const char *column, Datum *value,
 							  Form_pg_attribute *attribute);

@@ -79,6 +79,9 @@ extern List *definitions_of_relation(Oid relid);
  */
 extern List *definitions_of_marked_table(Oid relid);
 
+/* Its owner, privileges, row security and domains, which are local. */
+extern List *definitions_of_marked_access(Oid relid);
+
 /* This node's full description of the objects that another node's lines are about. */
 extern List *definitions_named(const List *names, const List *lines);
 
