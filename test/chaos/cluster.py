@@ -56,7 +56,7 @@ class Layout:
         # Disturbed servers on a busy machine are slow, and would do little else than elect leaders.
         lines = ["shared_preload_libraries = 'pg_quorum'", 'quorum.election_timeout = 2s',
                  'quorum.log_level = log', 'wal_retrieve_retry_interval = 500ms',
-                 f'quorum.lock_grace_period = {self.lock_grace_period}']
+                 f'quorum.lock_grace_period = {self.lock_grace_period}', 'quorum.foreign_key_actions = on']
         if self.parallel_apply:
             lines += ['quorum.min_parallel_apply_backlog = 0', 'quorum.apply_workers = 2']
         if self.slots:

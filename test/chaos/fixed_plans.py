@@ -22,7 +22,7 @@ FIXED_PLANS = {
                databases='create-database alter-database drop-database',
                tables='kv part', savepoints=True, strength=1, sleep_doublings=7),
     # An odd name, and equal copies.
-    8: _plan(rows='bank upsert cascade toast keyless sequence site-rows newly-marked-rows',
+    8: _plan(rows='bank upsert cascade toast keyless sequence site-rows newly-marked-rows delete-referenced',
              ddl='column constraint marked-default marked-type marked-rename marked-cascade mark-new site-objects',
              all_ddl='column marked-default marked-type marked-rename marked-cascade',
              maintenance='monitor',

@@ -94,6 +94,7 @@ class MarkedOracles(Oracles):
     def check_local_objects(self):
         for node in self.cluster.nodes:
             self._check_objects_are_kept(node)
+            self._check_foreign_key_has_acted(node)
             self._check_views_are_current(node)
             self._check_nothing_has_spread(node)
         self._check_local_rows()
@@ -103,6 +104,20 @@ class MarkedOracles(Oracles):
             self.journal.report('local', f'a local object is gone or has changed: {line}', node.name)
         if rows := node.sql('SELECT account FROM site.orders EXCEPT SELECT id FROM acct'):
             self.journal.report('local', 'a local row refers to no account', (node.name, rows))
+
+    def _check_foreign_key_has_acted(self, node):
+        orphans = 'FROM site.post WHERE member NOT IN (TABLE member)'
+        reported = f"SELECT FROM quorum.problems WHERE node_name = '{node.name}' AND problem = 'orphaned_rows'"
+
+        # A resync only reports the orphans that it leaves.
+        def is_settled():
+            return not node.sql(f'SELECT {orphans}') or node in self.cluster.may_copy and node.sql(reported)
+
+        if not wait_for(is_settled):
+            self.journal.report('local', 'ON DELETE CASCADE has left rows', node.name)
+        node.sql(f'DELETE {orphans}')
+        if rows := node.sql('SELECT generate_series(30, 39) EXCEPT TABLE site.post'):
+            self.journal.report('local', 'a local row is gone, but not the row that it refers to', (node.name, rows))
 
     def _check_views_are_current(self, node):
         with node.connect(options=f'-c statement_timeout={PATIENCE}s') as connection:

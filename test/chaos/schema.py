@@ -143,7 +143,7 @@ SUBJECTS = {
 }
 
 # The tables that the set-up `marked` shares, parents first.  Each server keeps its own rows in the others.
-MARKED = 'ledger ballast numbers audit acct kv uq ud parent child doc big wide ser typed bill t0 t1'.split()
+MARKED = 'ledger ballast numbers audit acct kv uq ud parent child doc big wide ser typed bill t0 t1 member'.split()
 
 # What statements with {old} expect of their table.  A long random run makes these by itself.
 PRECONDITIONS = """

@@ -9,6 +9,10 @@ _SITE = """
     CREATE TABLE site.written (id bigint PRIMARY KEY);
     CREATE TABLE site.orders (id serial PRIMARY KEY, account int);
     INSERT INTO site.orders (account) SELECT generate_series(0, 9);
+    CREATE TABLE member (id int PRIMARY KEY);
+    INSERT INTO member SELECT generate_series(0, 39);
+    CREATE TABLE site.post (member int);
+    INSERT INTO site.post SELECT generate_series(30, 39);
     CREATE FUNCTION site.note_written() RETURNS trigger LANGUAGE plpgsql AS
         $$BEGIN INSERT INTO site.written VALUES (NEW.id) ON CONFLICT DO NOTHING; RETURN NULL; END$$;
     ALTER TABLE numbers ADD tag uuid PRIMARY KEY DEFAULT gen_random_uuid();
@@ -22,6 +26,10 @@ VIEWS = {'ledger': 'id', 'acct': 'id, balance', 'kv': 'id, v', 'child': 'id, par
 _DEPENDENTS = [
     """ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS kept_{node},
        ADD CONSTRAINT kept_{node} FOREIGN KEY (account) REFERENCES acct""",
+    """DO $$BEGIN
+           ALTER TABLE site.post ADD CONSTRAINT kept_{node}_post
+               FOREIGN KEY (member) REFERENCES member ON DELETE CASCADE;
+       EXCEPTION WHEN duplicate_object THEN END$$""",
     'CREATE OR REPLACE TRIGGER kept_{node} AFTER INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION site.note_written()',
     'CREATE INDEX IF NOT EXISTS kept_{node}_kv ON kv (v, id)',
     'CREATE INDEX IF NOT EXISTS kept_{node}_wide ON wide (n)',

@@ -185,6 +185,13 @@ ROWS = {
         'INSERT INTO site.orders (account) VALUES ({k})',
         'DELETE FROM site.orders WHERE account = {k}',
         'UPDATE site.kv SET v = {r} WHERE id = {a}'], setups='marked'),
+    # No statement deletes the members from 30 on.  A new node has no foreign key at first.
+    'delete-referenced': Kind('kv', [
+        'INSERT INTO site.post SELECT id FROM member, pg_constraint '
+        "WHERE id % 4 = {x} AND id < 30 AND conname = 'kept_{node}_post'",
+        'DELETE FROM member WHERE id = {k}',
+        'DELETE FROM member WHERE id = {k} ; INSERT INTO member VALUES ({k}) ON CONFLICT DO NOTHING',
+        'INSERT INTO member VALUES ({k}) ON CONFLICT DO NOTHING'], setups='marked'),
     'newly-marked-rows': Kind('bill', [
         'INSERT INTO m{old} (id, n) VALUES ({a}, {b}) ON CONFLICT (id) DO UPDATE SET n = excluded.n',
         'DELETE FROM m{old} WHERE id = {a}',

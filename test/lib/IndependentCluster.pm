@@ -104,7 +104,8 @@ sub _form_in_sql
 	append_to_file($Machine::password_file, "secret\n");
 	foreach my $machine ($self->machines)
 	{
-		append_to_file("$machine->{data}/postgresql.conf", "shared_preload_libraries = pg_quorum\nquorum.database = app\n");
+		append_to_file("$machine->{data}/postgresql.conf",
+			"shared_preload_libraries = pg_quorum\nquorum.database = app\nquorum.foreign_key_actions = on\n");
 		append_to_file("$machine->{data}/pg_hba.conf", "host all,replication quorum_link 127.0.0.1/32 scram-sha-256\n");
 		append_to_file("$machine->{home}/.pgpass", $_->address . ":*:quorum_link:secret\n") foreach $self->machines;
 		chmod(0600, "$machine->{home}/.pgpass", $Machine::password_file);
@@ -314,11 +315,13 @@ sub require_shared
 		$self->_missing($machine, 'ledger', $self->acknowledged));
 }
 
-# Without quorum.independent, the servers' different configurations are reported, as the manual says.
+# Without quorum.independent, the servers' different configurations are reported, as the manual says.  So are their
+# different policies and privileges.
 sub problems
 {
 	my ($self) = @_;
-	my $filter = $self->{form} eq 'sql' ? q{WHERE problem NOT IN ('settings_differ', 'login_rules_differ')} : '';
+	my $filter = q{WHERE problem <> 'access_differs'}
+	  . ($self->{form} eq 'sql' ? q{ AND problem NOT IN ('settings_differ', 'login_rules_differ')} : '');
 	return map { $self->look($_, "SELECT node_name, problem, detail FROM quorum.problems $filter") || () } $self->machines;
 }
 

@@ -45,6 +45,8 @@ my %procedures = (
 	'switchover' => { run => \&switch_over, changes => $ALL },
 	'swap' => { run => \&swap_names },
 	'foreign-key' => { run => \&add_foreign_key },
+	'delete-user' => { run => \&delete_user },
+	'miss-deletion' => { run => sub { delete_user(@_, 'is down') } },
 	'dump' => { run => \&migrate_beside_dump, changes => $HARMLESS },
 	'restore-own' => { run => \&restore_own_schema, changes => $HARMLESS, goes_back => 1 },
 	'restore-all' => { run => \&restore_database, changes => $HARMLESS, goes_back => 1 },
@@ -168,6 +170,33 @@ sub add_foreign_key
 	die "a local foreign key cannot be added beside remote writes:\n$result->{stderr}\n" unless $result->{ok};
 	$cluster->execute($machine, 'ALTER TABLE own.refund DROP CONSTRAINT paid, DROP CONSTRAINT slow');
 	return $cluster->change_own($machine, 'DROP TABLE own.refund');
+}
+
+# Each server must lose the user's invoice, and nothing else.  Another user is deleted and inserted again.
+sub delete_user
+{
+	my ($cluster, $machine, $change, $is_down) = @_;
+	my $caller = $change->{caller};
+	$cluster->change_own($caller, q{INSERT INTO account (id, mail) VALUES (-1, 'leaves'), (-2, 'returns')});
+	foreach my $each ($cluster->others($caller))
+	{
+		$cluster->change_own($each, 'INSERT INTO own.invoice (id, account) VALUES (-2, -2)');
+		$cluster->execute($each, 'INSERT INTO own.invoice (id, account) VALUES (-1, -1)');
+	}
+	$machine->kill9 if $is_down;
+	$cluster->leader;
+	$cluster->change_own($caller, q{DELETE FROM account WHERE id < 0; INSERT INTO account (id, mail) VALUES (-2, 'returns')});
+	$machine->start if $is_down;
+	foreach my $each ($cluster->others($caller))
+	{
+		OperatedCluster::await("ON DELETE CASCADE on $each->{name}", sub {
+			grep { $_ ne '0|0' } $cluster->look($each,
+				'SELECT count(*), (SELECT count(*) FROM quorum.removed_key) FROM own.invoice WHERE id = -1');
+		});
+		$cluster->change_own($each, 'DELETE FROM own.invoice WHERE id = -2');    # which first checks all local rows
+	}
+	$cluster->change_own($caller, 'DELETE FROM account WHERE id = -2');
+	return $cluster->accept_shared($caller);
 }
 
 # ---- dumps

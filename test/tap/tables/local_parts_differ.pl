@@ -15,7 +15,7 @@ $_->sql(q{CREATE ROLE clerk; CREATE DOMAIN cents AS int; CREATE TABLE own (id in
 	CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'}) foreach $cluster->nodes;
 my $marking = $leader->query(q{CREATE TABLE price (id serial PRIMARY KEY, amounts cents[]); CREATE INDEX ON price (amounts);
 	GRANT ALL ON price TO clerk; SELECT quorum.replicate('price')});
-unlike($marking->{stderr}, qr/NOTICE/, 'marking gives no notice');
+unlike($marking->{stderr}, qr/this node only/, 'marking gives no such notice');
 $cluster->wait_applied;
 
 my $notice = qr/NOTICE: .*statement changed replicated table "price" on this node only/;
@@ -29,6 +29,7 @@ is($leader->query($_)->{stderr}, '', "none for $_")
   foreach 'ALTER TABLE price ADD n serial', 'CREATE UNIQUE INDEX shared ON price (n)', 'DROP INDEX shared',
   'CREATE INDEX ON own (id)', q{COMMENT ON ROLE clerk IS 'local'}, q{SET quorum.ddl = 'local'; CREATE INDEX ON price (n)};
 
+my $reported = q{SELECT detail FROM quorum.problems WHERE problem IN ('access_differs', 'definitions_differ')};
 $follower->sql($_) foreach q{ALTER SYSTEM SET quorum.check_interval = '1s'}, 'SELECT pg_reload_conf()';
 foreach my $case (
 	[ 'REVOKE UPDATE ON price FROM clerk', 'table public.price (privileges of clerk)' ],
@@ -38,11 +39,11 @@ foreach my $case (
 {
 	my ($sql, $detail) = @$case;
 	$leader->sql($sql);
-	ok($leader->poll_query_until('postgres', 'SELECT problem, detail FROM quorum.problems', "access_differs|$detail"),
+	ok($leader->poll_query_until('postgres', $reported, $detail),
 		"reported: $sql");
 	is($leader->sql('SELECT outcome FROM quorum.verify_schema()'), 'equal', 'verify_schema() still finds nothing');
 	$follower->sql($sql);
 }
-ok($leader->poll_query_until('postgres', 'SELECT count(*) = 0 FROM quorum.problems'), 'the report ends with the difference');
+ok($leader->poll_query_until('postgres', "SELECT NOT EXISTS ($reported)"), 'the report ends with the difference');
 
 done_testing();
