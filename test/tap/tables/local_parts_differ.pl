@@ -1,4 +1,4 @@
-# Tier: extra
+# Tier: long
 # A change of a marked table's local parts gives a NOTICE.  Privileges, row security and domains that differ are
 # reported as a problem, but not by quorum.verify_schema().
 use strict;
