@@ -92,6 +92,26 @@ note_key(HeapTuple constraint, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	table_close(notes, NoLock);
 }
 
+static bool
+is_action_of_local_key(Relation table, const Trigger *trigger)
+{
+	return is_key_action(trigger->tgfoid) && trigger->tgenabled != TRIGGER_DISABLED &&
+		replicated_table_by_relid(trigger->tgconstrrelid) == NULL &&
+		!relation_has_replicated_schema(trigger->tgconstrrelid) &&
+		relation_is_single_table(RelationGetRelid(table)) && OidIsValid(removed_keys_table());
+}
+
+bool
+removed_keys_are_noted(Relation table)
+{
+	TriggerDesc *triggers = quorum_foreign_key_actions ? CopyTriggerDesc(table->trigdesc) : NULL;
+
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+		if (is_action_of_local_key(table, &triggers->triggers[i]))
+			return true;
+	return false;
+}
+
 void
 removed_keys_note(Relation table, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
@@ -104,11 +124,7 @@ removed_keys_note(Relation table, TupleTableSlot *old_row, TupleTableSlot *new_r
 	{
 		const Trigger trigger = table->trigdesc->triggers[i];
 
-		if (is_key_action(trigger.tgfoid) && trigger.tgenabled != TRIGGER_DISABLED &&
-			(TRIGGER_FOR_UPDATE(trigger.tgtype) != 0) == (new_row != NULL) &&
-			replicated_table_by_relid(trigger.tgconstrrelid) == NULL &&
-			!relation_has_replicated_schema(trigger.tgconstrrelid) &&
-			relation_is_single_table(RelationGetRelid(table)) && OidIsValid(removed_keys_table()))
+		if ((TRIGGER_FOR_UPDATE(trigger.tgtype) != 0) == (new_row != NULL) && is_action_of_local_key(table, &trigger))
 		{
 			HeapTuple	constraint = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(trigger.tgconstraint));
 

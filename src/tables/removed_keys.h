@@ -20,6 +20,9 @@
 /* InvalidOid if quorum.foreign_key_actions is off, or the extension is older than 1.5. */
 extern Oid	removed_keys_table(void);
 
+/* If so, the table's changes must be applied in the order of the log. */
+extern bool removed_keys_are_noted(Relation table);
+
 /* Call after the change.  new_row is NULL for a deletion. */
 extern void removed_keys_note(Relation table, TupleTableSlot *old_row, TupleTableSlot *new_row);
 

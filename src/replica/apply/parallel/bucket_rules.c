@@ -28,6 +28,7 @@
 #include "log/rows/object_names.h"
 #include "log/rows/type_parts.h"
 #include "replica/apply/parallel/bucket_rules.h"
+#include "tables/removed_keys.h"
 
 /*
  * The base types, operator families and index methods of pgvector and pg_trgm read no table.  Ask only
@@ -184,7 +185,7 @@ table_suits_workers(Relation table)
 BucketRule
 bucket_rule_of(Relation table, int *unique_indexes, bool *uses_page_locks)
 {
-	BucketRule	rule = OidIsValid(primary_key_index(table)) ? BUCKETS_BY_KEY : BUCKETS_ONE;
+	BucketRule	rule = OidIsValid(primary_key_index(table)) && !removed_keys_are_noted(table) ? BUCKETS_BY_KEY : BUCKETS_ONE;
 	OwnerPrivileges saved;
 	ListCell   *cell;
 
