@@ -46,7 +46,8 @@ my $LOCAL_ROWS = <<'SQL';
 INSERT INTO integrations (user_id) SELECT id FROM users;
 INSERT INTO categories (user_id, title) SELECT id, 'read on {n}' FROM users;
 INSERT INTO feeds (user_id, category_id, title, feed_url, site_url) SELECT user_id, id, 'news', 'feed', 'site' FROM categories;
-INSERT INTO entries (user_id, feed_id, hash, published_at, title, url) SELECT user_id, id, '', now(), 'story', '' FROM feeds;
+INSERT INTO entries (user_id, feed_id, hash, published_at, changed_at, title, url)
+	SELECT user_id, id, '', now(), now(), 'story', '' FROM feeds;
 INSERT INTO django_admin_log (action_time, object_repr, action_flag, change_message, user_id) SELECT now(), '{n}', 1, '', id FROM auth_user;
 SQL
 
@@ -80,7 +81,7 @@ sub install_old_versions
 		$node->sql("CREATE ROLE app LOGIN; ALTER DATABASE postgres OWNER TO app; $STOP_MINIFLUX
 			GRANT EXECUTE ON FUNCTION quorum.replicate_tables, quorum.suspend_tables, quorum.resume_tables TO app");
 		like(run_on($node, '! miniflux -migrate'), qr/old enough/, 'Miniflux has an old schema');
-		$node->sql('DROP FUNCTION stop CASCADE');
+		$node->sql('DROP EVENT TRIGGER stop; DROP FUNCTION stop');
 		run_on($node, join("\n", map { "python3 manage.py migrate $_" } 'admin 0001', 'account 0002'));
 	}
 	run_on(($cluster->nodes)[0], q{psql -c "SELECT quorum.replicate_tables(

@@ -313,6 +313,56 @@ def block_migration(nemesis, node):
         nemesis.start_job(lambda: nemesis.insist(resync_past_it))
 
 
+def _upgrade_suspended_tables(nemesis, absent):
+    """Each server changes its own copy of a table.  The absent ones miss the resumption, and must then wait."""
+    cluster, rng = nemesis.cluster, nemesis.rng
+    present = [each for each in cluster.nodes if each not in absent]
+    version = rng.randrange(10 ** 6)
+    upgrade = f"""SET quorum.ddl = 'local';
+        INSERT INTO ballast (id, v) VALUES (-1, '{version}') ON CONFLICT (id) DO UPDATE SET v = excluded.v"""
+
+    def state(server):
+        return server.attempt(f"{_LOCAL_READ} SELECT state FROM quorum.tables WHERE table_name = 'ballast'", 5)
+
+    def reaches(server, wanted, text):
+        """A call with an unknown outcome is repeated only if it has had no effect."""
+        def step():
+            if state(server) == [(wanted,)]:
+                return True
+            server.attempt(text)
+        return nemesis.insist(step)
+
+    def is_upgraded(server):
+        return nemesis.insist(lambda: state(server) == [('suspended',)] and server.attempt(upgrade) is not None)
+
+    def waits(server):
+        return nemesis.insist(lambda: server.attempt(
+            f"SELECT FROM quorum.problems WHERE node_name = '{server.name}' AND problem = 'not_upgraded'", 5))
+
+    for each in absent:
+        cluster.blocked.add(each)
+        each.kill()
+    is_resumed = (reaches(rng.choice(present), 'suspended', 'SELECT quorum.suspend_tables()')
+                  and all(is_upgraded(each) for each in present)
+                  and reaches(rng.choice(present), 'active', 'SELECT quorum.resume_tables()'))
+    for each in absent:
+        each.start()
+    if not (is_resumed and all(waits(each) and is_upgraded(each) for each in absent)
+            and nemesis.insist(lambda: all(state(each) == [('active',)] for each in cluster.nodes))):
+        nemesis.episode.oracles.hang('the tables cannot be suspended, upgraded and resumed',
+                                     [each.name for each in absent])
+
+
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'marked')
+def suspend(nemesis, node):
+    _upgrade_suspended_tables(nemesis, [])
+
+
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'marked')
+def miss_resumption(nemesis, node):
+    _upgrade_suspended_tables(nemesis, [node])
+
+
 @fault(fits=lambda layout: layout.setup == 'marked')
 def long_report(nemesis, node):
     """Keeps two tables beyond the grace period, and then needs a third.  Migrations wait, and must not hang."""

@@ -16,12 +16,12 @@ HARMLESS = {'cancel', 'terminate', 'peer-role', 'two-phase-commit', 'follower-le
             'sleep', 'reset-caches', 'cancel-client', 'end-client'}
 
 # Any other fault hits only the node for which it was drawn.
-_HIT_EVERY_NODE = {'power-cut', 'switchover', 'write-mode'}
+_HIT_EVERY_NODE = {'power-cut', 'switchover', 'write-mode', 'suspend', 'miss-resumption'}
 
 # A server without pg_quorum would suffer from these too.  No other fault may disturb work on local tables.
 _HIT_THE_SERVER = {'crash', 'kill', 'miss-release', 'power-cut', 'restart', 'full-disk', 'rejoin-empty',
                    'rejoin-from-backup', 'outlast-retention', 'block-migration', 'rebuild', 'hanging-disk',
-                   'crawling-disk'}
+                   'crawling-disk', 'miss-resumption'}
 
 _IS_WELL = 'SELECT has_quorum AND voters = 3 AND voters_reachable = 3 AND last_error IS NULL FROM quorum.status'
 

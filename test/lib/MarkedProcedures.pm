@@ -43,6 +43,8 @@ my ($ALL, $HARMLESS) = (MarkedChange::all(), MarkedChange::harmless());
 my %procedures = (
 	'migrate' => { run => \&migrate, changes => $ALL },
 	'switchover' => { run => \&switch_over, changes => $ALL },
+	'upgrade' => { run => \&upgrade },
+	'miss-upgrade' => { run => \&miss_upgrade },
 	'swap' => { run => \&swap_names },
 	'foreign-key' => { run => \&add_foreign_key },
 	'delete-user' => { run => \&delete_user },
@@ -197,6 +199,49 @@ sub delete_user
 	}
 	$cluster->change_own($caller, 'DELETE FROM account WHERE id = -2');
 	return $cluster->accept_shared($caller);
+}
+
+# ---- an application's own upgrade
+
+# Returns the migration, which these servers have run.  Its random values need an overwrite.
+sub _upgrade_servers
+{
+	my ($cluster, $caller, @machines) = @_;
+	my $migration = "SET ROLE shop; SET quorum.ddl = 'local'; UPDATE account SET credit = credit + 1;
+		ALTER TABLE account ADD secret_$cluster->{changes} uuid UNIQUE DEFAULT gen_random_uuid()";
+	my $credit = $cluster->execute($caller, 'SELECT sum(credit + 1) FROM account');
+	$cluster->execute($caller, 'SELECT quorum.suspend_tables()');
+	foreach my $machine (@machines)
+	{
+		OperatedCluster::await('the suspension', sub {
+			grep { $_ ne 'suspended' } $cluster->look($machine, q{SELECT state FROM quorum.tables WHERE table_name = 'account'});
+		});
+		is($cluster->query($machine, 'DELETE FROM admin')->{sqlstate}, '25006', "$machine->{name} refuses writes");
+		$cluster->execute($machine, $migration);
+	}
+	$cluster->execute($machines[0], 'SELECT quorum.resume_tables(overwrite => true)');
+	is($cluster->execute($caller, 'SELECT sum(credit) FROM account'), $credit, 'the rows are converted once');
+	$cluster->accept_shared($caller);
+	return $migration;
+}
+
+sub upgrade
+{
+	my ($cluster, $machine, $change) = @_;
+	return _upgrade_servers($cluster, $change->{caller}, $machine, $cluster->others($machine));
+}
+
+sub miss_upgrade
+{
+	my ($cluster, $machine, $change) = @_;
+	$machine->kill9;
+	$cluster->leader;
+	my $migration = _upgrade_servers($cluster, $change->{caller}, $cluster->others($machine));
+	$machine->start;
+	OperatedCluster::await('the request for the upgrade', sub {
+		grep { $_ ne $machine->name } $cluster->look($machine, q{SELECT node_name FROM quorum.problems WHERE problem = 'not_upgraded'});
+	});
+	return $cluster->execute($machine, $migration);
 }
 
 # ---- dumps

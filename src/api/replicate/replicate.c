@@ -416,7 +416,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, bool resumes)
 		check_caller_may_replicate(lfirst_oid(cell));
 
 	/* Log in before writers are blocked.  For our own tables, reach_members() skips more nodes. */
-	if (!is_our_table(linitial_oid(relation_ids)))
+	if (relation_ids == NIL || !is_our_table(linitial_oid(relation_ids)))
 		held_peers_open(other_data_nodes());
 	foreach(cell, relation_ids)
 	{

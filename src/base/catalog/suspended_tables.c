@@ -14,6 +14,8 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
+#include "base/node/config.h"
+#include "base/node/workers.h"
 #include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
@@ -73,6 +75,14 @@ suspended_tables_describe(void)
 	return !suspended_tables_are_supported() ? NULL :
 		run("SELECT string_agg(format('%I.%I', schema_name, table_name), ', ' ORDER BY schema_name, table_name)"
 			" FROM quorum.suspended_table");
+}
+
+/* Our own statements are exempt: the comparison before a resumption alters the table, and rolls that back. */
+bool
+relation_is_frozen(Oid relid)
+{
+	return quorum_ddl != DDL_LOCAL && !am_apply_worker && !sql_is_running() &&
+		OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) && relation_is_suspended(relid);
 }
 
 void

@@ -40,7 +40,8 @@ extern List *suspended_tables_list(void);
 /* Their names for quorum.problems; NULL if nothing is suspended. */
 extern char *suspended_tables_describe(void);
 
-/* Raises 25006, for a session that is not meant to upgrade it. */
+/* Is it suspended, and the running statement no part of an upgrade?  The second function raises 25006 then. */
+extern bool relation_is_frozen(Oid relid);
 pg_noreturn extern void report_suspended_table(Oid relid);
 
 /* The caller has locked the table.  The checksums are those of the cluster's rows and of this node's. */

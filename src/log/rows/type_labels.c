@@ -25,6 +25,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "log/rows/type_labels.h"
 #include "log/rows/type_parts.h"
 
@@ -79,8 +80,11 @@ tables_that_use_type(Oid type)
 		types = add_dependent_types(types, &relids, list_nth_oid(types, i));
 	foreach(cell, relids)
 	{
-		const ReplicatedTable *table = replicated_table_by_relid(lfirst_oid(cell));
+		const ReplicatedTable *table;
 
+		if (relation_is_frozen(lfirst_oid(cell)))
+			continue;
+		table = replicated_table_by_relid(lfirst_oid(cell));
 		if (table != NULL ? table->state != REPLICATED_TABLE_ACTIVE :
 			get_rel_relkind(lfirst_oid(cell)) != RELKIND_MATVIEW || !relation_has_replicated_schema(lfirst_oid(cell)))
 			relids = foreach_delete_current(relids, cell);

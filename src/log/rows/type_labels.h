@@ -20,7 +20,7 @@
 
 /*
  * Find a replicated table or materialized view with a column that is or contains the type.  They
- * return InvalidOid if there is none.
+ * return InvalidOid if there is none.  A suspended table counts unless this session may upgrade it.
  */
 extern Oid	table_that_uses_type(Oid type);
 extern Oid	table_that_uses_types_of(Oid schema);

@@ -31,6 +31,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
@@ -210,6 +211,8 @@ type_utility(UtilityCall *call)
 	type = type_of_names(label->typeName);
 	lock_type(type, ExclusiveLock);
 	relid = OidIsValid(type) ? table_that_uses_type(type) : InvalidOid;
+	if (relation_is_frozen(relid))
+		report_suspended_table(relid);
 	if (OidIsValid(relid) && relation_has_replicated_schema(relid))
 		relid = InvalidOid;		/* the statement itself is replicated */
 	is_new = OidIsValid(relid) &&
