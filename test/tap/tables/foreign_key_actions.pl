@@ -8,6 +8,7 @@ use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
 	conf => "quorum.foreign_key_actions = on\nquorum.min_parallel_apply_backlog = 0\nmax_prepared_transactions = 1");
@@ -99,6 +100,25 @@ $node->sql(q{COMMIT PREPARED 'hold'});
 settle();
 is(owners(9, 10), '- 10', 'a note survives a crash, and a server that catches up sees that a key has come back');
 is(owners(31), 11, 'a new reference to a reused key stays with the new row');
+
+# The session's own cascade is rolled back, and the apply worker commits the deletion.
+if (QuorumCluster::is_long_run())
+{
+	my $leader = $cluster->wait_for_leader;
+	$leader->sql('CREATE TABLE visit (id int REFERENCES users ON DELETE CASCADE); INSERT INTO visit VALUES (12), (13)');
+	my $session = WaitingSession->new($leader);
+	$session->run('BEGIN; DELETE FROM users WHERE id = 12');
+	my @stopped = map { $_->process_pid(qr/quorum consensus/) } $cluster->followers;
+	kill('STOP', @stopped);
+	$session->send('COMMIT');
+	$session->wait_until_waiting($leader);
+	$leader->sql("SELECT pg_terminate_backend($session->{backend_pid}, 10000)");
+	kill('CONT', @stopped);
+	ok($leader->poll_query_until('postgres', 'TABLE visit', '13'), 'a key acts on the origin too, if the session has died');
+	$session->finish;
+	$leader->sql('DROP TABLE visit');
+	settle();
+}
 
 # ---- what deletes nothing
 
