@@ -3,7 +3,7 @@
  *	  Is a table what a definition from another node would make?  See the header.
  *
  * Process: client backends (join_cluster, check_replicate), apply worker.  Must never change anything for good, but
- * for the names in defined_table_align_names().
+ * in defined_table_align().
  *
  * Constraints do not fire where an entry is applied, and generated columns are stored as they come.  So a table with other constraints holds the same rows, but
  * accepts other writes where its clients are, and a row that one node has refused comes from another.  Nobody who replicates a table expects that.
@@ -37,6 +37,7 @@
 #include "base/util/run_sql.h"
 #include "tables/defined_table.h"
 #include "tables/not_null_names.h"
+#include "tables/table_defaults.h"
 #include "tables/table_definition.h"
 
 #define ASIDE_SCHEMA "quorum_shape_of_existing_table"	/* exists only within a subtransaction that is rolled back */
@@ -49,12 +50,6 @@ static const char form_query[] =
 	"SELECT pg_catalog.format(E'\\ncolumn %I generated as (%s)', a.attname, pg_catalog.pg_get_expr(d.adbin, d.adrelid)) "
 	"FROM pg_catalog.pg_attribute AS a JOIN pg_catalog.pg_attrdef AS d ON d.adrelid = a.attrelid AND d.adnum = a.attnum "
 	"WHERE a.attrelid = $1 AND a.attgenerated <> '') AS lines), '')";
-
-/* The names of sequences may differ between nodes. */
-static const char defaults_query[] =
-	"SELECT concat(string_agg(concat(attidentity, regexp_replace(pg_get_expr(adbin, adrelid), '^nextval\\(.*', 'nextval')),"
-	" E'\\n' ORDER BY attnum)) FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)"
-	" WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped";
 
 static const char definition_query[] = "SELECT quorum.table_definition($1::pg_catalog.regclass)";
 
@@ -160,17 +155,16 @@ query_text(const char *sql, Oid relid)
 	return text;
 }
 
-/* Moves the existing table aside, makes the other one, and runs the query for that. */
-static char *
-make_in_its_place(Oid relid, const char *definition, const char *query)
+Oid
+defined_table_make_in_place(Oid relid, const char *definition, int parts)
 {
 	char	   *schema_name = get_namespace_name(get_rel_namespace(relid));
 	char	   *table_name = get_rel_name(relid);
 
 	run_sql("CREATE SCHEMA " ASIDE_SCHEMA);
 	run_sql(psprintf("ALTER TABLE %s SET SCHEMA " ASIDE_SCHEMA, quote_qualified_identifier(schema_name, table_name)));
-	table_definition_run(definition, schema_name, table_name, DEFINITION_BASE | DEFINITION_FOREIGN_KEYS);
-	return query_text(query, get_relname_relid(table_name, get_namespace_oid(schema_name, false)));
+	table_definition_run(definition, schema_name, table_name, parts);
+	return get_relname_relid(table_name, get_namespace_oid(schema_name, false));
 }
 
 static char *
@@ -182,7 +176,7 @@ form_by_definition(Oid relid, const char *definition, const char *query)
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
-		form = make_in_its_place(relid, definition, query);
+		form = query_text(query, defined_table_make_in_place(relid, definition, DEFINITION_BASE | DEFINITION_FOREIGN_KEYS));
 	}
 	PG_CATCH();
 	{
@@ -223,16 +217,6 @@ defined_table_difference(Oid relid, const char *definition)
 }
 
 bool
-defined_table_has_defaults(Oid relid, const char *definition)
-{
-	char	   *own_definition = query_text(definition_query, relid);
-
-	return strcmp(own_definition, definition) == 0 ||
-		strcmp(form_by_definition(relid, definition, defaults_query),
-			   form_by_definition(relid, own_definition, defaults_query)) == 0;
-}
-
-bool
 defined_table_may_lose_rows(Oid relid, const char *definition)
 {
 	Oid			new_owner = get_role_oid(table_definition_owner(definition), true);
@@ -253,16 +237,13 @@ rename_part(Oid relid, const char *key, const char *old_name, const char *new_na
 						 quote_identifier(new_name)));
 }
 
-void
-defined_table_align_names(Oid relid, const char *definition)
+static void
+align_names(Oid relid, const char *own_definition, const char *definition)
 {
-	char	   *own_definition = query_text(definition_query, relid);
 	Oid			types[] = {TEXTOID, TEXTOID};
 	Datum		names[2];
 	SqlResult	renames;
 
-	if (strcmp(own_definition, definition) == 0)
-		return;
 	names[0] = CStringGetTextDatum(form_by_definition(relid, own_definition, names_query));
 	names[1] = CStringGetTextDatum(form_by_definition(relid, definition, names_query));
 	renames = sql_execute(renames_query, (SqlOptions) {.parameters = {2, types, names}});
@@ -280,4 +261,16 @@ defined_table_align_names(Oid relid, const char *definition)
 			rename_part(relid, key, pass == 0 ? key + 1 : interim, pass == 0 ? interim : key + 1);
 		}
 	}
+}
+
+void
+defined_table_align(Oid relid, const char *definition)
+{
+	char	   *own_definition = query_text(definition_query, relid);
+
+	if (strcmp(own_definition, definition) == 0)
+		return;
+	align_names(relid, own_definition, definition);
+	table_defaults_take(relid, form_by_definition(relid, definition, table_defaults_query),
+						table_definition_role(definition));
 }

@@ -27,8 +27,11 @@ extern char *first_difference(const char *expected, const char *found);
  */
 extern char *defined_table_difference(Oid relid, const char *definition);
 
-/* Are its defaults and identity columns those of the definition?  Runs and locks as the comparison does. */
-extern bool defined_table_has_defaults(Oid relid, const char *definition);
+/*
+ * Moves the table aside, creates these parts (DEFINITION_ flags) of the definition under its name, and returns
+ * the new table.  The caller rolls that back.
+ */
+extern Oid	defined_table_make_in_place(Oid relid, const char *definition, int parts);
 
 /* The comparison for its owner alone; takes no lock. */
 extern char *defined_table_wrong_owner(Oid relid, const char *definition);
@@ -39,9 +42,10 @@ extern char *defined_table_wrong_owner(Oid relid, const char *definition);
 extern bool defined_table_may_lose_rows(Oid relid, const char *definition);
 
 /*
- * Gives the constraints and unique indexes of a table without a difference the names that they have in
- * the definition, so that DDL finds them on every node.  Runs and locks as the comparison does.
+ * Gives a table without a difference what the comparison leaves out: the definition's names of constraints and
+ * unique indexes, so that DDL finds them on every node, and its defaults (table_defaults.h).  Runs and locks as
+ * the comparison does.
  */
-extern void defined_table_align_names(Oid relid, const char *definition);
+extern void defined_table_align(Oid relid, const char *definition);
 
 #endif							/* QUORUM_DEFINED_TABLE_H */

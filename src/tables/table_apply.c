@@ -294,7 +294,7 @@ create_table(NewTable *new_table, const Marking *marking, bool is_origin, bool i
 	if (was_here)
 	{
 		if (!new_table->has_local_parts)
-			defined_table_align_names(relid, new_table->definition);
+			defined_table_align(relid, new_table->definition);
 		table_definition_hand_over(relid, new_table->definition, is_in_use);
 	}
 	else

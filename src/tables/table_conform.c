@@ -12,9 +12,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "miscadmin.h"
-#include "utils/acl.h"
 #include "utils/lsyscache.h"
 
 #include "base/util/internal_query.h"
@@ -22,12 +20,11 @@
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/apply_internal.h"
+#include "tables/defined_table.h"
 #include "tables/not_null_names.h"
 #include "tables/table_conform.h"
 #include "tables/table_definition.h"
 #include "tables/table_dependents.h"
-
-#define SCRATCH_SCHEMA "quorum_table_to_conform"	/* exists only in a subtransaction that is rolled back */
 
 typedef struct Part
 {
@@ -122,14 +119,10 @@ static void
 describe_wanted(void *argument)
 {
 	Conform    *conform = argument;
-	Oid			schema = get_rel_namespace(conform->relid);
-	char	   *name = get_rel_name(conform->relid);
+	Oid			wanted = defined_table_make_in_place(conform->relid, conform->definition, DEFINITION_BASE);
 
-	run_sql("CREATE SCHEMA " SCRATCH_SCHEMA);
-	run_sql(psprintf("ALTER TABLE %s SET SCHEMA " SCRATCH_SCHEMA, qualified_name_of(conform->relid)));
-	table_definition_run(conform->definition, get_namespace_name(schema), name, DEFINITION_BASE);
-	conform->wanted = list_parts(conform, get_relname_relid(name, schema));
-	conform->wanted_key_name = internal_query_value(key_name_query, OID_PARAMETER(get_relname_relid(name, schema)));
+	conform->wanted = list_parts(conform, wanted);
+	conform->wanted_key_name = internal_query_value(key_name_query, OID_PARAMETER(wanted));
 }
 
 /* The position of an equal part from `start` on, or -1. */
@@ -212,12 +205,11 @@ alter_table(void *argument)
 void
 table_conform(Oid relid, const char *definition)
 {
-	char	   *role = table_definition_owner(definition);
 	Conform		conform = {.relid = relid, .definition = definition};
 	ErrorData  *error;
 
 	conform.table_owner = GetUserNameFromId(owner_of_relation(relid), false);
-	conform.role = strcmp(role, NOBODY_ROLE) == 0 ? role_of_nobody() : get_role_oid(role, false);
+	conform.role = table_definition_role(definition);
 	table_apply_renew(relid);
 	error = table_try(describe_wanted, &conform, false);
 	if (error != NULL)

@@ -2,7 +2,7 @@
  * table_conform.h
  *	  Alters a table until it has another node's definition, so that its local objects stay with it.
  *
- * Process: workers that apply entries or copy tables, inside a transaction.
+ * Process: workers that apply entries or copy tables, inside a transaction; a joining backend, as a trial.
  */
 #ifndef QUORUM_TABLE_CONFORM_H
 #define QUORUM_TABLE_CONFORM_H

@@ -474,6 +474,18 @@ grant_privileges(const TableCreation *creation)
 	}
 }
 
+void
+table_schema_create(const char *schema_name, Oid table_owner)
+{
+	const char *schema = quote_identifier(schema_name);
+
+	if (OidIsValid(get_namespace_oid(schema_name, true)))
+		return;
+	run_sql(psprintf("CREATE SCHEMA %s", schema));
+	if (!superuser_arg(table_owner) && table_owner != get_role_oid(NOBODY_ROLE, true))
+		run_sql(psprintf("GRANT USAGE ON SCHEMA %s TO %s", schema, quote_identifier(GetUserNameFromId(table_owner, false))));
+}
+
 static void
 make_table(void *argument)
 {
@@ -492,6 +504,8 @@ make_table(void *argument)
 			continue;
 		if (change_of_owner(statement) != NULL)
 			set_owner(creation->table, creation->owner);	/* before the indexes, which are built as the owner */
+		else if (IsA(statement->node, CreateSchemaStmt))
+			table_schema_create(creation->table->schemaname, role_of_owner(creation->owner));
 		else
 			run(statement->node);
 	}
@@ -537,6 +551,12 @@ table_definition_owner(const char *definition)
 
 	read_definition(&creation, definition, NULL, NULL);
 	return pstrdup(creation.owner);
+}
+
+Oid
+table_definition_role(const char *definition)
+{
+	return role_of_owner(table_definition_owner(definition));
 }
 
 void

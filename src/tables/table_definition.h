@@ -28,6 +28,15 @@ extern void table_definition_run(const char *definition, const char *schema_name
 /* Returns the palloc'd name of the role that would own the table here. */
 extern char *table_definition_owner(const char *definition);
 
+/* That role itself.  Creates NOBODY_ROLE if necessary. */
+extern Oid	table_definition_role(const char *definition);
+
+/*
+ * Creates a table's schema unless it exists.  The table's owner may use it, but not create objects in it.  The
+ * privileges on an existing schema are never changed.
+ */
+extern void table_schema_create(const char *schema_name, Oid table_owner);
+
 /* The names (char *) of the indexes and sequences that the definition creates. */
 extern List *table_definition_part_names(const char *definition);
 

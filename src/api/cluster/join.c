@@ -240,7 +240,7 @@ check_and_plan(PeerConnection *leader, const char *node_name, const Wishes *wish
 	if (start->rows.index == 0 && database_has_remains())
 		start->log_state = physical_copy_fetch_log_state(leader, node_name, wishes->keep_rows, &replays_log);
 	if (!wishes->as_witness)
-		check_types_before_join(leader, replays_log);
+		check_types_before_join(leader, replays_log, wishes->keep_rows && start->rows.index != 0);
 	if (!wishes->as_witness && start->log_state == NULL)
 		check_locks_for_copy(leader, &start->rows);
 	return replays_log;

@@ -14,11 +14,14 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 
 #include "api/cluster/join_check.h"
 #include "api/cluster/membership.h"
@@ -84,9 +87,9 @@ check_key_collations(PeerConnection *leader)
 }
 
 void
-check_types_before_join(PeerConnection *leader, bool replays_log)
+check_types_before_join(PeerConnection *leader, bool replays_log, bool copies_labels)
 {
-	char	   *difference = different_type_there(leader, replays_log);
+	char	   *difference = different_type_there(leader, replays_log, copies_labels);
 
 	if (difference != NULL)
 		ereport(ERROR,
@@ -296,7 +299,7 @@ check_table_with_rows(const char *schema_name, const char *table_name, bool is_a
 static IncomingTable *
 describe_there(PeerConnection *leader, bool has_migrations, const char *table_id)
 {
-	IncomingTable *table = palloc(sizeof(IncomingTable));
+	IncomingTable *table = palloc0(sizeof(IncomingTable));
 	PeerResult *answer;
 
 	(void) peer_query(leader, "BEGIN ISOLATION LEVEL READ COMMITTED", 0, NULL);
@@ -346,6 +349,32 @@ is_former_copy(const IncomingTable *table, const char *table_id)
 		return OidIsValid(former_table_by_id((uint64) strtoi64(table_id, NULL, 10)));
 	return record != NULL && record->is_rejoining && list_member_oid(record->tables, relid) &&
 		strcmp(table->schema_name, "quorum") != 0 && defined_table_wrong_owner(relid, table->definition) == NULL;
+}
+
+/*
+ * Can the local table be an older version of the cluster's, as from a backup?  Only if that has been altered, or
+ * may have had another ID before it was suspended or unreplicated.  It keeps its owner, so an ordinary role must
+ * not get to define a superuser's table.
+ */
+static bool
+may_be_older_version(PeerConnection *leader, const IncomingTable *table, const char *table_id)
+{
+	static const char changes_query[] =
+		"SELECT FROM quorum.table_ddl WHERE table_id = $1 AND change_id <> 0"
+		" OR table_id NOT IN (SELECT table_id FROM quorum.replicated_table) LIMIT 1";
+	Oid			relid = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+	Relation	relation = OidIsValid(relid) ? try_relation_open(relid, AccessShareLock) : NULL;
+	bool		is_plain;
+
+	if (relation == NULL)
+		return false;
+	is_plain = relation->rd_rel->relkind == RELKIND_RELATION && RelationIsPermanent(relation) &&
+		replicated_table_by_relid(relid) == NULL && table_unshared_property(relation) == NULL;
+	relation_close(relation, AccessShareLock);
+	return is_plain && strcmp(table->schema_name, "quorum") != 0 &&
+		defined_table_wrong_owner(relid, table->definition) == NULL &&
+		defined_table_may_lose_rows(relid, table->definition) &&
+		peer_query(leader, changes_query, 1, &table_id)->row_count > 0;
 }
 
 /* Does the table, or a part such as a default or key, depend on a replicated schema in any way? */
@@ -457,6 +486,14 @@ check_missing_tables(PeerConnection *leader, const char *history, List *missing)
 	if (reason == NULL)
 		return;
 	refuse_if_migrated(leader, history);
+	if (table->is_outdated)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("could not alter local table \"%s.%s\" to match the replicated table",
+						table->schema_name, table->table_name),
+				 errdetail_internal("%s", reason),
+				 errhint("Run the missed migration on this server, or drop the objects that are in the way and "
+						 "create them again after the join. Columns are matched by name and order.")));
 	refuse_missing_table(table->schema_name, table->table_name, reason);
 }
 
@@ -518,6 +555,13 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 			reason = differs_reason(leader, table, table_id, &missing);
 		if (keep_rows && is_active && is_former_copy(table, table_id))
 			has_rows = has_former_copies = true;
+		else if (reason != NULL && keep_rows && is_active && history != NULL &&
+				 may_be_older_version(leader, table, table_id))
+		{
+			/* It is altered in the same trial in which the missing tables are created. */
+			has_rows = table->is_outdated = true;
+			missing = lappend(missing, table);
+		}
 		else if (reason != NULL)
 		{
 			refuse_if_migrated(leader, history);

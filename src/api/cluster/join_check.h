@@ -20,7 +20,7 @@ extern bool check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep
 extern void check_before_witness(PeerConnection *leader);
 
 /* For a data node, once it is known whether it is a physical copy that catches up from the log. */
-extern void check_types_before_join(PeerConnection *leader, bool replays_log);
+extern void check_types_before_join(PeerConnection *leader, bool replays_log, bool copies_labels);
 
 /* For a data node that gets no log snapshot: ERROR if its copy would overflow the lock table. */
 extern void check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows);

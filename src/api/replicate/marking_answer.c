@@ -64,6 +64,8 @@ typedef struct Finding
 static const char access_query[] =
 	"SELECT jsonb_agg(DISTINCT line) FROM pg_class AS c, LATERAL ("
 	"SELECT format('owner %I', pg_get_userbyid(c.relowner))"
+	" UNION ALL SELECT 'the owner lacks USAGE on the schema'"
+	"  WHERE NOT has_schema_privilege(c.relowner, c.relnamespace, 'USAGE')"
 	" UNION ALL SELECT 'row security' WHERE c.relrowsecurity"
 	" UNION ALL SELECT 'forced row security' WHERE c.relforcerowsecurity"
 	" UNION ALL SELECT format('policy %I AS %s FOR %s TO %s', policyname, permissive, cmd,"

@@ -23,6 +23,8 @@
 #include "schema/locks/remote_waits.h"
 #include "tables/existing_copy.h"
 #include "tables/referenced_rows.h"
+#include "tables/table_defaults.h"
+#include "transaction/remote/catalog_difference.h"
 #include "transaction/remote/same_types.h"
 #include "transaction/remote/same_values.h"
 
@@ -65,6 +67,17 @@ static const char missing_names_query[] =
 static const char only_in_first_query[] =
 	"SELECT string_agg(line, '; ' ORDER BY line COLLATE \"C\") FROM jsonb_array_elements_text($1::jsonb) AS line"
 	" WHERE NOT $2::jsonb ? line AND line !~ $3";
+
+/* The name and the defaults of table $1, for the next query. */
+static const char defaults_query[] =
+	"SELECT jsonb_build_array($1::regclass::text, jsonb_object_agg(name, concat(form, ' ', type)))"
+	" FROM (" COLUMN_DEFAULTS("$1") ") AS c";
+
+/* The columns in which a server's copy differs.  A lookup by name would need privileges on the schema. */
+static const char other_defaults_query[] =
+	"SELECT string_agg(quote_ident(name), ', ' ORDER BY name) FROM ("
+	COLUMN_DEFAULTS("(SELECT oid FROM pg_class WHERE relkind = 'r' AND oid::regclass::text = $1::jsonb ->> 0)")
+	") AS c WHERE concat(form, ' ', type) <> $1::jsonb -> 1 ->> name";
 
 /* ---- asking ---- */
 
@@ -313,6 +326,20 @@ warn_of_other_access(const Answer *answer)
 }
 
 static void
+warn_of_other_defaults(const Answer *answer)
+{
+	const char *columns = !has_copy(answer) ? NULL :
+		catalog_difference_of(answer->node->peer, defaults_query, answer->relid, other_defaults_query);
+
+	if (columns != NULL)
+		ereport(WARNING,
+				(errmsg("table \"%s\" has other defaults on node \"%s\"", answer->table->table_name, answer->node->name),
+				 errdetail("The default, the identity or the sequence's type differs in these columns: %s. At commit, "
+						   "a node with pg_quorum 1.5 or later takes those of this node.", columns),
+				 errhint("If a column becomes serial there, grant USAGE on its sequence to the roles that insert rows.")));
+}
+
+static void
 report_overwrite(const Answer *answer)
 {
 	ereport(NOTICE,
@@ -357,6 +384,7 @@ marking_ask_nodes(const List *nodes, const Marking *marking, const List *relids)
 		const Answer *answer = lfirst(cell);
 
 		warn_of_other_access(answer);
+		warn_of_other_defaults(answer);
 		if (answer->columns[ANSWER_BUCKETS] != NULL)
 			report_overwrite(answer);
 		if (answer->columns[ANSWER_SEQUENCES] != NULL)

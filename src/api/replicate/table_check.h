@@ -42,6 +42,7 @@ typedef struct IncomingTable
 	const char *table_name;
 	const char *shape;
 	const char *definition;
+	bool		is_outdated;	/* not missing: an older version of it is to be altered */
 } IncomingTable;
 
 /*

@@ -18,6 +18,7 @@
 #include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "commands/sequence.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -26,6 +27,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
 #include "api/replicate/table_check.h"
@@ -36,7 +38,9 @@
 #include "base/util/compat.h"
 #include "base/util/internal_identity.h"
 #include "base/util/internal_query.h"
+#include "log/sequences/sequences.h"
 #include "tables/defined_table.h"
+#include "tables/table_conform.h"
 #include "tables/table_definition.h"
 #include "transaction/remote/node_check.h"
 
@@ -135,7 +139,7 @@ difference_as_superuser(Oid relation_id, const char *definition)
 	internal_identity_assume(&saved);
 	difference = defined_table_difference(relation_id, definition);
 	if (difference == NULL)
-		defined_table_align_names(relation_id, definition); /* a name may be taken */
+		defined_table_align(relation_id, definition); /* a name may be taken */
 	internal_identity_restore(&saved);
 	return difference;
 }
@@ -179,7 +183,10 @@ run_definition(const IncomingTable *table, int parts)
 	InternalIdentity saved;
 
 	internal_identity_assume(&saved);
-	table_definition_run(table->definition, table->schema_name, table->table_name, parts);
+	if (!table->is_outdated)
+		table_definition_run(table->definition, table->schema_name, table->table_name, parts);
+	else if (parts & DEFINITION_BASE)
+		table_conform(find_table(table->schema_name, table->table_name), table->definition);
 	internal_identity_restore(&saved);
 }
 
@@ -209,7 +216,10 @@ table_unmakeable_reason(const IncomingTable *table, int parts)
 
 		if (error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 			ReThrowError(error);
-		reason = psprintf("The table cannot be created there: %s.", error->message);
+		if (table->is_outdated)
+			reason = error->detail != NULL ? error->detail : error->message;
+		else
+			reason = psprintf("The table cannot be created there: %s.", error->message);
 	}
 	PG_END_TRY();
 	return reason;
@@ -247,19 +257,38 @@ make_tables(List *tables, int parts, const IncomingTable **which)
 	return NULL;
 }
 
+/* ALTER SEQUENCE keeps a lock even after a rollback to a savepoint.  The initial sync would abort the join for it. */
+static void
+unlock_sequences(const List *sequences)
+{
+	ResourceOwner owner = CurrentResourceOwner;
+	ListCell   *cell;
+
+	if (sequences == NIL)
+		return;
+	CurrentResourceOwner = TopTransactionResourceOwner;
+	foreach(cell, sequences)
+		UnlockRelationOid(lfirst_oid(cell), RowExclusiveLock);
+	CurrentResourceOwner = owner;
+	ResetSequenceCaches();		/* which record those locks */
+}
+
 char *
 tables_unmakeable_reason(List *tables, const IncomingTable **which)
 {
 	Attempt		attempt;
+	List	   *locked;
 	char	   *reason;
 
 	if (tables == NIL)
 		return NULL;
+	locked = sequences_locked_here();
 	attempt_begin(&attempt);
 	reason = make_tables(tables, DEFINITION_BASE, which);	/* an error that gets out of it takes back all of the transaction */
 	if (reason == NULL)
 		reason = make_tables(tables, DEFINITION_LOCAL_PARTS, which);
 	attempt_take_back(&attempt);
+	unlock_sequences(list_difference_oid(sequences_locked_here(), locked));
 	return reason;
 }
 
@@ -294,7 +323,7 @@ unfit_reason(const IncomingTable *table, char **needs)
 Datum
 quorum_check_replicate(PG_FUNCTION_ARGS)
 {
-	IncomingTable table;
+	IncomingTable table = {0};
 	char	   *needs = NULL;
 	char	   *reason;
 

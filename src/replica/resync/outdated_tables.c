@@ -20,6 +20,7 @@
 #include "schema/common/schema_tables.h"
 #include "tables/apply_internal.h"
 #include "tables/name_conflicts.h"
+#include "tables/table_definition.h"
 
 #define PASSING_NAME "quorum_outdated_%u"
 
@@ -61,8 +62,8 @@ outdated_table_restore(const IncomingTable *table, List **unfinished)
 	name_conflicts_free_part_names(table->schema_name, table->definition, relid);
 	if (namesake != relid)
 	{
-		run_sql(psprintf("CREATE SCHEMA IF NOT EXISTS %s; ALTER TABLE %s SET SCHEMA %s",
-						 schema, qualified_name_of(relid), schema));
+		table_schema_create(table->schema_name, owner_of_relation(relid));
+		run_sql(psprintf("ALTER TABLE %s SET SCHEMA %s", qualified_name_of(relid), schema));
 		run_sql(psprintf("ALTER TABLE %s RENAME TO %s", qualified_name_of(relid), quote_identifier(table->table_name)));
 	}
 	*new_table = (NewTable) {table->table_id, table->schema_name, table->table_name, table->definition};

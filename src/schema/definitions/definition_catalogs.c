@@ -79,9 +79,11 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/util/compat.h"
 #include "base/util/compat_replication.h"
+#include "log/sequences/sequences.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/definitions/definition_catalogs.h"
 #include "schema/definitions/definition_text.h"
@@ -361,6 +363,32 @@ static List *
 add_item(List *items, char *name, char *value)
 {
 	return name != NULL ? lappend(items, makeDefElem(name, (Node *) makeString(value), -1)) : items;
+}
+
+/*
+ * The type of a column's own sequence, if the sequence runs out before the column does.  A wider one makes no
+ * difference.  Nodes before release 1.5 do not report this, and would seem to differ.
+ */
+static List *
+list_narrow_sequence(const CatalogRow *row, const char *column)
+{
+	const FormData_pg_attribute *attribute = FORM(pg_attribute, row);
+	ListCell   *cell;
+
+	if ((!attribute->atthasdef && attribute->attidentity == '\0') || log_format_in_force() < LOG_FORMAT_SEQUENCE_TYPES)
+		return NIL;
+	foreach(cell, getOwnedSequences(attribute->attrelid))
+	{
+		FormData_pg_sequence sequence;
+		Oid			table;
+		int32		number;
+
+		if ((sequenceIsOwned(lfirst_oid(cell), DEPENDENCY_AUTO, &table, &number) ||
+			 sequenceIsOwned(lfirst_oid(cell), DEPENDENCY_INTERNAL, &table, &number)) && number == attribute->attnum &&
+			sequence_definition(lfirst_oid(cell), &sequence) && get_typlen(sequence.seqtypid) < attribute->attlen)
+			return add_item(NIL, pstrdup(quote_identifier(NameStr(attribute->attname))), format_type_be(sequence.seqtypid));
+	}
+	return NIL;
 }
 
 static List *
@@ -723,6 +751,13 @@ static const Catalog marked_table_parts[] = {
 
 const Catalog marked_table_catalog = {
 	RelationRelationId, PROPERTIES(PLAIN("name", "relname")), .parts = marked_table_parts
+};
+
+/* Not among the parts above, which DDL must leave equal on all nodes: ALTER SEQUENCE is run on each in turn. */
+const Catalog marked_sequence_catalog = {
+	AttributeRelationId,
+	PROPERTIES({"narrower sequence of", "attname", DEFINITION_GENERAL, .list = list_narrow_sequence}),
+	is_hidden_column, DETAILS_IN(AttributeRelidNumIndexId, "attrelid", "attnum")
 };
 
 static const Catalog type_parts[] = {

@@ -67,6 +67,7 @@ extern const Catalog relation_parts[];
 
 /* What all nodes share of a table that quorum.replicate() has marked. */
 extern const Catalog marked_table_catalog;
+extern const Catalog marked_sequence_catalog;
 
 /* The same for an enum that such a table uses. */
 extern const Catalog marked_enum_catalog;

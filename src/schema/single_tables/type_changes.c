@@ -81,7 +81,7 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 }
 
 /*
- * A resync copies no labels.  A node that stops at a row with a label that it has missed can commit
+ * A resync cannot infer every change of labels.  A node that stops at a row with a label that it has missed can commit
  * nothing through the log, so the type's owner must be able to repeat the change here alone.
  */
 static bool

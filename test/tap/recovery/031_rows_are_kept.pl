@@ -142,7 +142,6 @@ UPDATE several SET b = 'B3' WHERE id = 4;
 UPDATE generated SET a = 7 WHERE id = 5;
 UPDATE wide SET v = repeat('w', 20000) WHERE id <= 5;
 INSERT INTO numbered (v) SELECT 'later' FROM generate_series(1, 5);
-SELECT quorum.unreplicate('gone');
 SQL
 is($victim->query('SELECT quorum.leave_cluster(force => true)', timeout => 60)->{sqlstate}, '', 'it leaves');
 $victim->sql(<<'SQL');
@@ -161,7 +160,7 @@ is($unasked->{sqlstate}, '55000', 'a table with rows is refused unless the calle
 like($unasked->{stderr}, qr/HINT: .* quorum\.join_cluster\(\.\.\., keep_rows => true\) keeps the rows .* and DELETES all others/, 'the HINT names what does it, and its price');
 $victim->sql('CREATE TABLE aside AS TABLE several; ALTER TABLE several ADD COLUMN more int');
 my $other_shape = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 60);
-is($other_shape->{sqlstate}, '55000', 'a table of another shape is refused even so');
+is($other_shape->{sqlstate}, '55000', 'a table of another shape is refused even so, if the cluster has never changed one');
 like($other_shape->{stderr}, qr/table "public\.several".*The table exists there with a different structure/s, 'with the reason');
 $victim->sql('ALTER TABLE several DROP COLUMN more, ADD CONSTRAINT here_only CHECK (random() < 2)');
 my $other_constraint = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 60);
@@ -170,6 +169,9 @@ like($other_constraint->{stderr}, qr/table "public\.several".*other constraints.
 $victim->sql('ALTER TABLE several DROP CONSTRAINT here_only');
 is($victim->sql('SELECT count(*) FROM main'), $before, 'these refusals have changed nothing');
 is($leader->sql('SELECT count(*) FROM quorum.nodes'), '2', 'nor the members');
+
+# From now on, a table of another shape could be an older version of the cluster's.
+$leader->sql(q{SELECT quorum.unreplicate('gone')});
 
 my $unchanged = 'id % 1000 NOT IN (0, 1) AND id BETWEEN 1 AND 20000 AND id NOT IN (500, 501)';
 my %kept = (main => places($victim, 'main', $unchanged), wide => places($victim, 'wide', 'id > 5'), exact => places($victim, 'exact', 'id > 10'));
