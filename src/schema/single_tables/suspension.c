@@ -23,6 +23,7 @@
 #include "tables/apply_internal.h"
 #include "tables/defined_table.h"
 #include "tables/existing_copy.h"
+#include "tables/table_dependents.h"
 
 #define NOT_UPGRADED "the tables were resumed, but this node is not upgraded yet"
 
@@ -140,9 +141,25 @@ suspension_unchanged_rows(Oid relid, const TableSum *origin_sum)
 	return pstrdup("The rows have changed since the suspension on the resuming node, but not on this copy.");
 }
 
+typedef struct Comparison
+{
+	const NewTable *table;
+	char	   *difference;
+} Comparison;
+
+static void
+compare_definition(void *argument)
+{
+	Comparison *comparison = argument;
+
+	comparison->difference = defined_table_difference(find_copy(comparison->table), comparison->table->definition);
+}
+
 static char *
 why_copy_is_behind(Oid relid, const NewTable *table, bool overwrite)
 {
+	Comparison	comparison = {table};
+	const ErrorData *error;
 	char	   *reason;
 
 	/* Apply retries every few seconds.  If it waited for the lock, it would abort the upgrade or a backup. */
@@ -150,9 +167,13 @@ why_copy_is_behind(Oid relid, const NewTable *table, bool overwrite)
 		return "The table is in use.";
 	if (get_rel_relkind(relid) != RELKIND_RELATION)
 		return "The relation is not an ordinary table.";
-	reason = defined_table_difference(relid, table->definition);
-	if (reason != NULL || table_sum_equal(existing_copy_sums(relid, 0), &table->sum))
-		return reason;
+
+	/* This fails if the definition needs a type, function or table that the upgrade creates. */
+	error = table_try(compare_definition, &comparison, true);
+	if (error != NULL)
+		return psprintf("The new definition cannot be created here: %s.", error->message);
+	if (comparison.difference != NULL || table_sum_equal(existing_copy_sums(relid, 0), &table->sum))
+		return comparison.difference;
 	reason = suspension_unchanged_rows(relid, &table->sum);
 	if (reason != NULL)
 		return reason;

@@ -93,10 +93,11 @@ n3_waits(qr/rows have changed/, 'overwrite does not skip a migration of rows');
 $n3->sql("$local $cents");
 n3_continues(500, 'it has run once');
 
-my ($add, $double) = ('ALTER TABLE plan ADD token uuid UNIQUE DEFAULT gen_random_uuid()', 'UPDATE plan SET price = price * 2');
+my $add = q{CREATE TYPE tier AS ENUM ('free'); ALTER TABLE plan ADD tier tier, ADD token uuid UNIQUE DEFAULT gen_random_uuid()};
+my $double = 'UPDATE plan SET price = price * 2';
 upgrade_without_n3("$add; $double", 'true');
 $n3->start;
-n3_waits(qr/token/, 'a node waits for a missing column');
+n3_waits(qr/tier/, 'a node waits for a missing type');
 my $upgrade = WaitingSession->new($n3);
 $upgrade->run("$local $add");
 n3_waits(qr/still connected/, 'and for the end of the upgrade');
