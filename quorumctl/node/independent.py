@@ -19,7 +19,7 @@ from .server import Server
 SETTING = "quorum.independent"
 
 # The longest lease reaches followers in other regions.  A server is not restarted unasked just for this.
-FOR_NEW_CLUSTERS = {"quorum.read_lease": "500ms"}
+FOR_NEW_CLUSTERS = {"quorum.read_lease": "500ms", "quorum.foreign_key_actions": "on"}
 
 HOW_TO_REJOIN = ("To make it a member again, call quorum.rejoin_cluster() on it. That keeps its local data, "
                  "and gives its replicated tables the cluster's rows.")

@@ -88,7 +88,7 @@ sub _create_server
 	$machine->create_server;
 	append_to_file("$machine->{data}/pg_hba.conf",
 		"host app shop 127.0.0.1/32 trust\nhost wiki clerk_$name 192.0.2.$number/32 scram-sha-256\n");
-	append_to_file("$machine->{data}/postgresql.conf", "jit = off\nquorum.lock_grace_period = 1s\n");
+	append_to_file("$machine->{data}/postgresql.conf", "jit = off\nquorum.lock_grace_period = 1s\nquorum.foreign_key_actions = on\n");
 	$machine->sql($_)
 	  foreach "ALTER SYSTEM SET statement_timeout = '${number}min'", 'SELECT pg_reload_conf()',
 	  "CREATE ROLE shop LOGIN; CREATE ROLE clerk_$name LOGIN", "CREATE DATABASE wiki OWNER clerk_$name",
@@ -105,7 +105,7 @@ sub _form_in_sql
 	foreach my $machine ($self->machines)
 	{
 		append_to_file("$machine->{data}/postgresql.conf",
-			"shared_preload_libraries = pg_quorum\nquorum.database = app\nquorum.foreign_key_actions = on\n");
+			"shared_preload_libraries = pg_quorum\nquorum.database = app\n");
 		append_to_file("$machine->{data}/pg_hba.conf", "host all,replication quorum_link 127.0.0.1/32 scram-sha-256\n");
 		append_to_file("$machine->{home}/.pgpass", $_->address . ":*:quorum_link:secret\n") foreach $self->machines;
 		chmod(0600, "$machine->{home}/.pgpass", $Machine::password_file);
