@@ -216,6 +216,22 @@ defined_table_difference(Oid relid, const char *definition)
 	return strcmp(expected, found) == 0 ? NULL : first_difference(expected, found);
 }
 
+char *
+defined_table_other_defaults(Oid relid, const char *definition)
+{
+	const char *query = "SELECT string_agg(concat_ws(' ', 'default of', name, identity, form), E'\\n' ORDER BY name)"
+		" FROM (" COLUMN_DEFAULTS("$1") ") AS c";
+	char	   *own_definition = query_text(definition_query, relid);
+	char	   *expected;
+	char	   *found;
+
+	if (strcmp(own_definition, definition) == 0)
+		return NULL;
+	expected = form_by_definition(relid, definition, query);
+	found = form_by_definition(relid, own_definition, query);
+	return strcmp(expected, found) == 0 ? NULL : first_difference(expected, found);
+}
+
 bool
 defined_table_may_lose_rows(Oid relid, const char *definition)
 {

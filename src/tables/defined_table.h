@@ -33,6 +33,9 @@ extern char *defined_table_difference(Oid relid, const char *definition);
  */
 extern Oid	defined_table_make_in_place(Oid relid, const char *definition, int parts);
 
+/* Like defined_table_difference(), for the defaults that defined_table_align() would replace.  Sequences do not count. */
+extern char *defined_table_other_defaults(Oid relid, const char *definition);
+
 /* The comparison for its owner alone; takes no lock. */
 extern char *defined_table_wrong_owner(Oid relid, const char *definition);
 

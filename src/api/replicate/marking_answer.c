@@ -363,7 +363,7 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 		if (finding->refusal == NULL && finding->has_rows && !list_member_oid(copies, finding->copy))
 			finding->refusal = pstrdup("The table was created or changed there during the comparison.");
 		if (marking.resumes && finding->refusal == NULL && list_member_oid(copies, finding->copy))
-			finding->refusal = suspension_unchanged_rows(finding->copy, &finding->origin_sum);
+			finding->refusal = suspension_missed_change(finding->copy, list_nth(marking.tables, foreach_current_index(cell)));
 		if (marking.resumes && finding->refusal == NULL && foreach_current_index(cell) == 0)
 			finding->refusal = suspension_other_tables(&marking);
 		put_answer((ReturnSetInfo *) fcinfo->resultinfo, finding, copies);

@@ -36,6 +36,7 @@
 #include "api/replicate/table_check.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
@@ -268,6 +269,10 @@ check_foreign_keys(Relation relation, const List *marked)
 		referenced = replicated_table_by_relid(foreign_key->confrelid);
 		if (referenced != NULL && referenced->state == REPLICATED_TABLE_ACTIVE)
 			continue;
+		if (relation_is_suspended(foreign_key->confrelid))
+			refuse(ERRCODE_READ_ONLY_SQL_TRANSACTION, relation,
+				   psprintf("The table references table \"%s\", which is suspended.", get_rel_name(foreign_key->confrelid)),
+				   "Call quorum.resume_tables() first.");
 		refuse(ERRCODE_FEATURE_NOT_SUPPORTED, relation,
 			   psprintf("The table references table \"%s\", which is not replicated.", get_rel_name(foreign_key->confrelid)),
 			   "Replicate the referenced table first, or both with quorum.replicate_tables().");

@@ -126,16 +126,26 @@ suspension_other_tables(const Marking *marking)
 				 qualified_name_of(linitial_oid(left)));
 }
 
-/* This is all that shows of a missed migration which changes only rows. */
 char *
-suspension_unchanged_rows(Oid relid, const TableSum *origin_sum)
+suspension_missed_change(Oid relid, const NewTable *table)
 {
-	List	   *sums = !relation_is_suspended(relid) ? NIL :
-		internal_query_texts("SELECT shared_checksum, own_checksum FROM quorum.suspended_table"
-							 " WHERE relation = $1", OID_PARAMETER(relid));
-	const char *wanted = sum_text(origin_sum);
+	InternalIdentity saved;
+	char	   *defaults;
+	List	   *sums;
 
-	if (sums == NIL || strcmp(linitial(sums), wanted) == 0 ||
+	if (!relation_is_suspended(relid))
+		return NULL;
+	internal_identity_assume(&saved);
+	defaults = defined_table_other_defaults(relid, table->definition);
+	internal_identity_restore(&saved);
+	if (defaults != NULL)
+		return defaults;
+
+	/* This is all that shows of a missed migration which changes only rows. */
+	sums = internal_query_texts("SELECT shared_checksum, own_checksum FROM quorum.suspended_table WHERE relation = $1",
+								OID_PARAMETER(relid));
+	if (sums == NIL || strcmp(linitial(sums), sum_text(&table->sum)) == 0 ||
+		strcmp(lsecond(sums), sum_text(&table->sum)) == 0 ||
 		strcmp(lsecond(sums), sum_text(existing_copy_sums(relid, 0))) != 0)
 		return NULL;
 	return pstrdup("The rows have changed since the suspension on the resuming node, but not on this copy.");
@@ -148,11 +158,14 @@ typedef struct Comparison
 } Comparison;
 
 static void
-compare_definition(void *argument)
+compare_copy(void *argument)
 {
 	Comparison *comparison = argument;
+	Oid			relid = find_copy(comparison->table);
 
-	comparison->difference = defined_table_difference(find_copy(comparison->table), comparison->table->definition);
+	comparison->difference = defined_table_difference(relid, comparison->table->definition);
+	if (comparison->difference == NULL)
+		comparison->difference = suspension_missed_change(relid, comparison->table);
 }
 
 static char *
@@ -160,7 +173,6 @@ why_copy_is_behind(Oid relid, const NewTable *table, bool overwrite)
 {
 	Comparison	comparison = {table};
 	const ErrorData *error;
-	char	   *reason;
 
 	/* Apply retries every few seconds.  If it waited for the lock, it would abort the upgrade or a backup. */
 	if (!ConditionalLockRelationOid(relid, AccessExclusiveLock) || find_copy(table) != relid)
@@ -169,14 +181,11 @@ why_copy_is_behind(Oid relid, const NewTable *table, bool overwrite)
 		return "The relation is not an ordinary table.";
 
 	/* This fails if the definition needs a type, function or table that the upgrade creates. */
-	error = table_try(compare_definition, &comparison, true);
+	error = table_try(compare_copy, &comparison, true);
 	if (error != NULL)
 		return psprintf("The new definition cannot be created here: %s.", error->message);
 	if (comparison.difference != NULL || table_sum_equal(existing_copy_sums(relid, 0), &table->sum))
 		return comparison.difference;
-	reason = suspension_unchanged_rows(relid, &table->sum);
-	if (reason != NULL)
-		return reason;
 	if (!overwrite)
 		return "The rows differ. If the upgrade is complete, quorum.resync() replaces them.";
 

@@ -26,10 +26,11 @@ extern void suspension_apply(WriteSetReader *reader, uint64 table_id);
 
 /*
  * These return a sentence that tells why this node has not had the origin's upgrade, or NULL.  The first
- * compares the names of all tables.  The second needs a lock on the copy, which has the right definition.
+ * compares the names of all tables.  The second finds what a marking would just replace in a locked copy with
+ * the right columns and keys: old defaults, and rows that no migration has changed.
  */
 extern char *suspension_other_tables(const Marking *marking);
-extern char *suspension_unchanged_rows(Oid relid, const TableSum *origin_sum);
+extern char *suspension_missed_change(Oid relid, const NewTable *table);
 
 /* On a node that the origin has not asked: raises an error until it is upgraded, and then locks its tables. */
 extern void suspension_require_upgrade(const Marking *marking);

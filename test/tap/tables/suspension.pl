@@ -58,6 +58,8 @@ $n3->refuses("another node refuses $_ at once", $_, '25006', qr/suspended table/
   q{ALTER TYPE shade ADD VALUE 'blue'};
 $n1->refuses('only an owner resumes', "SET ROLE stranger; $resume", '42501', qr/must be owner/);
 $n1->refuses('marking does not resume', q{SELECT quorum.replicate('tag')}, '55000', qr/resume_tables/);
+$n1->refuses('a new table cannot reference them', q{BEGIN; CREATE TABLE t (id int PRIMARY KEY REFERENCES team); SELECT quorum.replicate('t')},
+	'25006', qr/"team", which is suspended/);
 $cluster->all_show($states, $active =~ s/active/suspended/gr, 'quorum.tables shows the suspension');
 $cluster->all_show('SELECT sum(price) FROM team', 15, 'reads go on');
 is($n1->sqlstate('INSERT INTO invoice SELECT min(id) FROM team'), '', 'and so does local work');
@@ -67,6 +69,12 @@ my $cents = 'UPDATE team SET price = price * 100';
 upgrade($cents, $n1, $n2);
 $n1->refuses("$_ does not skip a node's upgrade", $_, '55000', qr/node "n3" is not upgraded yet.*"team"/s) foreach $resume, $overwrite;
 upgrade($cents, $n3);
+
+# ---- and of a default only
+my $default = 'ALTER TABLE team ALTER price SET DEFAULT 7';
+upgrade($default, $n1, $n2);
+$n1->refuses('an old default counts', $resume, '55000', qr/node "n3" is not upgraded yet.*default of price/s);
+upgrade($default, $n3);
 
 # ---- names
 my $names = 'ALTER TYPE shade RENAME TO color; ALTER TABLE member RENAME TO person;
