@@ -156,7 +156,7 @@ install-quorumctl: installdirs
 		$(MKDIR_P) '$(DESTDIR)$(pkglibdir)'/$$package && \
 		$(INSTALL_DATA) $(srcdir)/$$package*.py '$(DESTDIR)$(pkglibdir)'/$$package || exit; \
 	done
-	$(INSTALL_DATA) $(srcdir)/quorumctl/machine_settings.def '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(INSTALL_DATA) $(srcdir)/quorumctl/*.def '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
 	$(MKDIR_P) '$(DESTDIR)$(mandir)/man1'

@@ -48,6 +48,31 @@ CREATE OR REPLACE VIEW quorum.nodes AS
 COMMENT ON COLUMN quorum.nodes.holds_lease IS
 	'it reports a lease, under which its reads need no message; NULL without a recent report';
 
+/* These two also set up the peer role, its password and the settings, and so are for superusers. */
+CREATE FUNCTION quorum.init(node_name text, conninfo text, password text, writes text DEFAULT 'any')
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_init' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.init(text, text, text, text) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.init(text, text, text, text) IS
+	'makes this server the first node of a new cluster, whose nodes log in with this password';
+
+CREATE FUNCTION quorum.join(
+	node_name text, conninfo text, via text, password text, as_voter bool DEFAULT true,
+	keep_rows bool DEFAULT false)
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_join' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.join(text, text, text, text, bool, bool) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.join(text, text, text, text, bool, bool) IS
+	'joins this server to the cluster at via, whose nodes log in with this password; keep_rows '
+	'allows existing rows, but deletes all that the cluster does not have';
+
+CREATE FUNCTION quorum.allow_peer(conninfo text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_allow_peer' LANGUAGE C VOLATILE STRICT;
+REVOKE ALL ON FUNCTION quorum.allow_peer(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.allow_peer(text) TO quorum_peer;
+COMMENT ON FUNCTION quorum.allow_peer(text) IS
+	'adds another node''s address to this server''s password file, with the peer role''s password';
+
 CREATE FUNCTION quorum.node_counters_1_5(
 	OUT transactions_committed bigint, OUT transactions_rejected bigint,
 	OUT transactions_refused bigint, OUT transactions_abandoned bigint,

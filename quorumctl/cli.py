@@ -81,10 +81,12 @@ def create_parser() -> argparse.ArgumentParser:
     scope = sub.add_mutually_exclusive_group()
     flag(scope, "--all-databases", "replicate every database of the server, also future ones")
     flag(scope, "--no-adopt", "do not replicate the whole database; mark tables later")
+    flag(scope, "--independent", "the servers keep their own data and share marked tables: --no-adopt --writes any")
 
     sub = command(join.join, "make this server a member, by cloning one if necessary", True)
     new_node(sub)
     sub.add_argument("--via", required=True, metavar="CONNINFO", help="the member to clone or ask")
+    sub.add_argument("-d", "--dbname", help="an independent server's database, if its name is not that of --via")
     sub.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
                      help="a setting for this server")
     flag(sub, "--logical", "copy rows instead of files: for another major version, or a server with its own data")

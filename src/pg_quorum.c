@@ -30,6 +30,7 @@
 #include "base/node/config.h"
 #include "base/node/database_visit.h"
 #include "base/node/former_member.h"
+#include "base/node/late_settings.h"
 #include "base/node/log_holds.h"
 #include "base/node/maintenance.h"
 #include "base/node/shmem.h"
@@ -170,6 +171,7 @@ static const SharedArea *const shared_areas[] = {
 	&upkeep_request_area,
 	&state_damage_area,
 	&workers_area,
+	&late_settings_area,
 	&snapshot_progress_area,
 	&unfinished_copy_area,
 	&diversion_area,

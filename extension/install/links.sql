@@ -34,3 +34,10 @@ REVOKE ALL ON FUNCTION quorum.try_link(text, text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.try_link(text, text) TO quorum_peer;
 COMMENT ON FUNCTION quorum.try_link(text, text) IS
 	'internal: why this node cannot log in to that node with the connection string; NULL if it can';
+
+CREATE FUNCTION quorum.allow_peer(conninfo text) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_allow_peer' LANGUAGE C VOLATILE STRICT;
+REVOKE ALL ON FUNCTION quorum.allow_peer(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.allow_peer(text) TO quorum_peer;
+COMMENT ON FUNCTION quorum.allow_peer(text) IS
+	'adds another node''s address to this server''s password file, with the peer role''s password';

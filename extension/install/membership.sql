@@ -7,6 +7,24 @@
  * the peer role.  quorum_peer gains nothing by that, since it may send consensus messages anyway.
  */
 
+/* These two also set up the peer role, its password and the settings, and so are for superusers. */
+CREATE FUNCTION quorum.init(node_name text, conninfo text, password text, writes text DEFAULT 'any')
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_init' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.init(text, text, text, text) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.init(text, text, text, text) IS
+	'makes this server the first node of a new cluster, whose nodes log in with this password';
+
+CREATE FUNCTION quorum.join(
+	node_name text, conninfo text, via text, password text, as_voter bool DEFAULT true,
+	keep_rows bool DEFAULT false)
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_join' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.join(text, text, text, text, bool, bool) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.join(text, text, text, text, bool, bool) IS
+	'joins this server to the cluster at via, whose nodes log in with this password; keep_rows '
+	'allows existing rows, but deletes all that the cluster does not have';
+
 /* ---- a new cluster ---- */
 
 CREATE FUNCTION quorum.create_cluster(node_name text, conninfo text) RETURNS void

@@ -66,7 +66,7 @@ def _wanted_settings(server: Server, local: Connection, node: Address, aliases: 
     if settings.need_restart(local, wanted):  # a server that was prepared by hand is not restarted just for this
         wanted["max_worker_processes"] = str(max(int(wanted["max_worker_processes"]), settings.AMPLE_WORKERS))
     settings.protect_standbys(server, local, wanted, report)
-    wanted.update({name: value for name, value in settings.FOR_NEW_CLUSTERS.items() if not server.setting(name)})
+    wanted.update({name: value for name, value in settings.FOR_EVERY_CLUSTER.items() if not server.setting(name)})
     return wanted
 
 
@@ -162,6 +162,10 @@ def _password(server: Server, local: Connection, node: Address, given: Optional[
 
 
 def init(arguments: argparse.Namespace, report: Report) -> Exit:
+    if arguments.independent:
+        if arguments.writes == "leader":
+            raise UsageError("--independent needs multi-primary mode", "Omit --writes.")
+        arguments.no_adopt, arguments.writes = True, "any"
     if arguments.all_databases and arguments.writes == "any":
         raise UsageError("--all-databases needs single-primary mode", "Omit --writes.")
     node = settings.parse_host(arguments.host)
@@ -206,8 +210,11 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     wanted = _wanted_settings(server, local, node, aliases, report)
     if is_independent != independent.is_set_on(server):
         wanted[independent.SETTING] = "on" if is_independent else "off"
-    if is_independent and server.node_name is None and (arguments.restart or settings.need_restart(local, wanted)):
-        wanted.update({name: value for name, value in independent.FOR_NEW_CLUSTERS.items() if not server.setting(name)})
+    if is_independent and server.node_name is None:
+        extra = {name: value for name, value in settings.FOR_INDEPENDENT_SERVERS.items() if not server.setting(name)}
+        may_restart = arguments.restart or settings.need_restart(local, wanted)  # not unasked just for these
+        wanted.update({name: value for name, value in extra.items()
+                       if may_restart or not settings.need_restart(local, {name: value})})
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
     access.allow_logins(server, login, nodes + aliases, report)
@@ -257,7 +264,7 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     report.result["via"] = via
     report.say(f"{arguments.name} is ready. Other machines join with --via {shlex.quote(via)}")
     if is_independent:
-        report.say("A server that has data of its own keeps it by joining with --logical.")
+        report.say("A server that is running when it joins keeps its own data.")
     if path is None and login.password is not None:
         report.say(f'The password of {login.role} is in "{server.passfile}".')
     return Exit.OK

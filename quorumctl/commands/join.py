@@ -11,7 +11,7 @@ Steps 1 to 3 each have a file in join_steps/.
 A refusal leaves the server as it was; see undo.py.  So checks come before the steps that cannot be
 undone, above all before the promotion of a standby.
 
-Where only some tables are replicated, --logical also takes a server with data of its own; see independent.py.
+Where only some tables are replicated, a running server joins with its own data; see independent.py.
 
 A witness begins as an empty server, like a node that joins with --logical, and copies nothing.
 """
@@ -112,6 +112,7 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
     def run(self) -> Exit:
         server, report = self.server, self.report
         members = self.cluster.current_members()
+        self._complete_options(members)
         found = self._classify(members)
         self._judged.check()
         self._check_options(found, members)

@@ -191,7 +191,7 @@ class Checks(OwnData):
             self._choose_certificate()
         self._check_machine(members, [])
         if self._is_independent and self.server.is_running():
-            independent.check_server(self.server, self.donor, self.report)
+            independent.check_server(self.server, self.donor, self.login.database, self.report)
         if self.arguments.logical or not self.server.is_running():
             return
         with self.server.connect("postgres") as local:

@@ -1,15 +1,37 @@
 """What a join finds in the data directory, and whether the server keeps its own configuration."""
 
 from ..base.db import Row
-from ..base.errors import Unreachable
+from ..base.errors import Refused, Unreachable, UsageError
 from ..data import identifier, staging, standby
-from ..node import independent
+from ..node import independent, settings
 from .state import Data, JoinState
 
 RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
 
 
 class Classification(JoinState):
+    def _complete_options(self, members: list[Row]) -> None:
+        """An independent server joins as it is, and with its own database."""
+        arguments, server = self.arguments, self.server
+        if independent.can_join(self.donor) and not arguments.witness:
+            is_kept = not (arguments.replace_data or arguments.rebuild) and (server.data / "PG_VERSION").exists()
+            if is_kept and not arguments.logical:
+                mark = self._mark()
+                arguments.logical = mark["is_logical"] if "is_logical" in mark else self._is_primary() and (
+                    independent.is_set_in(self.donor) or not self._is_physical_copy(members))
+            own = server.setting("quorum.database") if is_kept and arguments.logical else ""
+            if own and server.node_name is not None:
+                self.login.database = own
+            elif arguments.logical:
+                self.login.database = arguments.dbname or (own if own != "postgres" else "") or self.login.database
+        if arguments.dbname not in (None, self.login.database):
+            raise Refused(f'this node\'s database must be "{self.login.database}"',
+                          "Omit -d. Only an independent server that is not a member yet can choose another.")
+        if arguments.overwrite and not arguments.logical:
+            raise UsageError("--overwrite needs --logical")
+        for name, value in self.overrides.items():
+            settings.check_change(name, value, self.login.database)
+
     def _classify(self, members: list[Row]) -> Data:
         data = self.server.data
         if staging.is_ready(data):

@@ -19,6 +19,7 @@ class ServerSteps(Checks):
         else:
             wanted = settings.for_joiner(self.server, self.donor, self.node)
             wanted["synchronous_standby_names"] = ""
+        wanted["quorum.database"] = self.login.database
         if self.arguments.witness and independent.SETTING in wanted:
             wanted[independent.SETTING] = "off"  # it has no data to protect
         wanted[voters.WANTS_VOTE] = "off"  # until the join has succeeded

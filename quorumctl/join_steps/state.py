@@ -51,8 +51,6 @@ class JoinState:
         if arguments.witness and (arguments.logical or arguments.max_rate or arguments.tablespace_mapping):
             raise UsageError("a witness copies no data",
                              "Omit --logical, --max-rate and --tablespace-mapping.")
-        if arguments.overwrite and not arguments.logical:
-            raise UsageError("--overwrite needs --logical")
         if arguments.delete_local_data and not (arguments.rebuild or arguments.replace_data):
             raise UsageError("--delete-local-data needs --rebuild or --replace-data")
         arguments.logical |= arguments.witness
@@ -74,8 +72,6 @@ class JoinState:
         self._is_independent = False
         self._undo = Undo(self.server, report)
         self._log_in(via, password)
-        for name, value in self.overrides.items():
-            settings.check_change(name, value, self.login.database)
 
     def _log_in(self, via: db.Conninfo, password: Optional[str]) -> None:
         """After rotate-password, the nodes may use their second role."""
@@ -153,6 +149,8 @@ class JoinState:
 
     def _own_conninfo(self) -> db.Conninfo:
         conninfo = {name: value for name, value in self.via.items() if name != "hostaddr"}
+        if self.login.database != self.donor.database:
+            conninfo["dbname"] = self.login.database
         return {**conninfo, "host": self.node.host, "port": str(self.node.port)}
 
     def _hold_log(self) -> None:

@@ -18,9 +18,6 @@ from .server import Server
 
 SETTING = "quorum.independent"
 
-# The longest lease reaches followers in other regions.  A server is not restarted unasked just for this.
-FOR_NEW_CLUSTERS = {"quorum.read_lease": "500ms", "quorum.foreign_key_actions": "on"}
-
 HOW_TO_REJOIN = ("To make it a member again, call quorum.rejoin_cluster() on it. That keeps its local data, "
                  "and gives its replicated tables the cluster's rows.")
 
@@ -67,18 +64,18 @@ def _plain_locale(name: object) -> str:
     return re.sub("[^a-z0-9]", "", str(name).lower()).replace("posix", "c")
 
 
-def check_server(server: Server, donor: Connection, report: Report) -> None:
+def check_server(server: Server, donor: Connection, database: str, report: Report) -> None:
     """The server is in use, so it should not be restarted only to be refused."""
     with server.connect("postgres") as local:
         if suitability.show(suitability.server_findings(local), report):
             raise Refused("this server cannot become a node")
-        if not local.databases("datname = %s", donor.database):
+        if not local.databases("datname = %s", database):
             return
-    with server.connect(donor.database) as local:
+    with server.connect(database) as local:
         ours = new_data.locale_of(local)
     for name, theirs in new_data.locale_of(donor).items():
         if _plain_locale(ours.get(name)) != _plain_locale(theirs):
-            raise Refused(f'database "{donor.database}" has {name} "{ours.get(name)}" here, and "{theirs}" on '
+            raise Refused(f'database "{database}" has {name} "{ours.get(name)}" here, and "{theirs}" on '
                           f"{donor.label}", "Restore it into a database with the cluster's encoding and locale.")
 
 

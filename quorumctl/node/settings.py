@@ -32,9 +32,11 @@ WILDCARDS = ("*", "0.0.0.0", "::")
 # Names the node whose archiving quorumctl has turned off; see src/replica/health/archive_check.c.
 ARCHIVING_STOPPED = "quorumctl.archiving_stopped"
 
-# These are off by default, because they could surprise a program that was written for an earlier release.
-FOR_NEW_CLUSTERS = {"quorum.report_recovery": "on"}
-
+# What a new cluster gets, and what one of independent servers gets in addition.
+FOR_EVERY_CLUSTER, FOR_INDEPENDENT_SERVERS = (
+    dict(re.findall(kind + r'\("(.+?)", "(.*?)"\)',
+                    Path(__file__).parent.with_name("new_cluster_settings.def").read_text()))
+    for kind in ("FOR_EVERY_CLUSTER", "FOR_INDEPENDENT_SERVERS"))
 
 # The patterns of each kind of setting that belongs to the machine.
 PER_NODE, TUNING, OVERRIDABLE = (

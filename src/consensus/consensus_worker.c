@@ -28,6 +28,7 @@
 
 #include "base/node/acceptor_mark.h"
 #include "base/node/config.h"
+#include "base/node/late_settings.h"
 #include "base/node/identity.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -488,6 +489,7 @@ create_core(const IdentityFile *identity)
 	settings.window_bytes = WINDOW_BYTES;
 	settings.max_outstanding_proposals = WINDOW_SLOTS / 4;	/* the leader's own leave room for what is forwarded */
 	settings.resend_interval_ms = quorum_election_timeout_ms / 2;
+	late_settings_take();
 	settings.lease_ms = quorum_read_lease_ms;
 	settings.longest_lease_ms = LONGEST_READ_LEASE_MS;
 	settings.clock_drift_percent = CLOCK_DRIFT_PERCENT;

@@ -26,6 +26,7 @@
 #include "api/cluster/inherited_logins.h"
 #include "api/cluster/join.h"
 #include "api/cluster/join_check.h"
+#include "api/cluster/join_links.h"
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
@@ -134,34 +135,42 @@ refuse_new_adoption(PeerConnection *leader, uint64 adoption_index)
 
 /* ---- asking ---- */
 
+PeerConnection *
+connect_to_member(const char *via)
+{
+	PeerConnection *peer = peer_connect(via, NULL, "the node specified by \"via\"", NULL);
+
+	check_is_quorum_node(peer, "the node specified by \"via\"", "quorum_admin");
+	if (peer_query(peer, "SELECT FROM quorum.status WHERE node_name IS NOT NULL", 0, NULL)->row_count == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node specified by \"via\" is not a member of a cluster"),
+				 errhint("Set \"via\" to the connection string of a member. The first member is created "
+						 "with quorum.create_cluster().")));
+	return peer;
+}
+
 /*
  * A connection to the leader: the one that `via` gives, or on from there, as the same role.
  */
 PeerConnection *
 connect_to_leader(const char *via)
 {
-	PeerConnection *peer = peer_connect(via, NULL, "the node specified by \"via\"", NULL);
+	PeerConnection *peer = connect_to_member(via);
 	PeerConnection *leader;
 	PeerResult *status;
 	char	   *target;
 
-	check_is_quorum_node(peer, "the node specified by \"via\"", "quorum_admin");
 	status = peer_query(peer,
 						"SELECT s.node_name, s.role, n.node_name, n.conninfo "
 						"FROM quorum.status AS s LEFT JOIN quorum.nodes AS n ON n.is_leader", 0, NULL);
-	if (status->rows[0][0] == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node specified by \"via\" is not a member of a cluster"),
-				 errhint("Set \"via\" to the connection string of a member. The first member is created "
-						 "with quorum.create_cluster().")));
-	if (strcmp(status->rows[0][1], "leader") == 0)
+	if (status->rows[0][1] != NULL && strcmp(status->rows[0][1], "leader") == 0)
 		return peer;
 	if (status->rows[0][3] == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("the cluster has no leader at the moment"),
-				 errdetail("Node \"%s\" was asked.", status->rows[0][0]),
+				 status->rows[0][0] != NULL ? errdetail("Node \"%s\" was asked.", status->rows[0][0]) : 0,
 				 errhint("Retry when a majority of its nodes is running.")));
 
 	target = psprintf("the leader, node \"%s\"", status->rows[0][2]);
@@ -253,6 +262,7 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 	uint64		adoption_index = adoption_index_of(leader);
 	bool		replays_log = check_and_plan(leader, identity->node_name, wishes, adoption_index, start);
 
+	join_check_links(leader, identity->node_name, identity->conninfo, wishes->as_voter ? LINKS_TO_VOTERS : LINKS_TO_LEADER);
 	if (replays_log && !start->has_advanced_sequences)
 	{
 		physical_copy_advance_sequences();
@@ -487,6 +497,7 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	lock_membership();
 	writer_outlive_change();	/* the cluster may have one, and it is not this node */
 	refuse_if_member();
+	choose_database();
 	require_workers();
 	check_leads_to_instance(conninfo, "this node", own_instance_id());
 
@@ -515,6 +526,12 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 		physical_copy_check_definitions();
 	if (start.rows.table_count > 0)
 		report_kept_rows(node_name);
+}
+
+static void
+join_and_report(const char *node_name, const char *conninfo, const char *via, const Wishes *wishes)
+{
+	join_as(node_name, conninfo, via, wishes);
 	ereport(NOTICE,
 			(wishes->as_witness && wishes->as_voter ? errmsg("node \"%s\" has caught up, and votes as a witness", node_name)
 			 : wishes->as_voter ? errmsg("node \"%s\" has caught up and votes", node_name)
@@ -522,16 +539,22 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 }
 
 void
+join_as_learner(const char *node_name, const char *conninfo, const char *via, bool keep_rows)
+{
+	join_as(node_name, conninfo, via, &(Wishes) {.keep_rows = keep_rows});
+}
+
+void
 join_keeping_rows(const char *node_name, const char *conninfo, const char *via, bool as_voter)
 {
-	join_as(node_name, conninfo, via, &(Wishes) {.as_voter = as_voter, .keep_rows = true});
+	join_and_report(node_name, conninfo, via, &(Wishes) {.as_voter = as_voter, .keep_rows = true});
 }
 
 static void
 join(FunctionCallInfo fcinfo, const Wishes *wishes)
 {
-	join_as(text_to_cstring(PG_GETARG_TEXT_PP(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)),
-			text_to_cstring(PG_GETARG_TEXT_PP(2)), wishes);
+	join_and_report(text_to_cstring(PG_GETARG_TEXT_PP(0)), text_to_cstring(PG_GETARG_TEXT_PP(1)),
+					text_to_cstring(PG_GETARG_TEXT_PP(2)), wishes);
 }
 
 /* The checks of a join that work in recovery.  A promotion cannot be undone, so they come before it. */

@@ -1,6 +1,6 @@
 /*
  * join.h
- *	  The second half of a rejoin.  Process: client backend.
+ *	  The parts of a join that quorum.join() and a rejoin use.  Process: client backend.
  */
 #ifndef QUORUM_JOIN_H
 #define QUORUM_JOIN_H
@@ -9,7 +9,11 @@
 
 #include "transaction/remote/peer_query.h"
 
+extern PeerConnection *connect_to_member(const char *via);
 extern PeerConnection *connect_to_leader(const char *via);
+
+/* Like quorum.join_cluster() without as_voter.  The caller reports the node's role. */
+extern void join_as_learner(const char *node_name, const char *conninfo, const char *via, bool keep_rows);
 
 /* Like quorum.join_cluster() with keep_rows. */
 extern void join_keeping_rows(const char *node_name, const char *conninfo, const char *via, bool as_voter);

@@ -14,7 +14,9 @@
 #include "postgres.h"
 
 #include "catalog/namespace.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_namespace.h"
+#include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
@@ -22,11 +24,14 @@
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
 #include "api/cluster/membership.h"
 #include "api/cluster/set_writes.h"
+#include "base/catalog/instance.h"
 #include "base/node/generation.h"
+#include "base/node/late_settings.h"
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
@@ -111,6 +116,28 @@ require_workers(void)
 	}
 }
 
+void
+choose_database(void)
+{
+	char	   *database = get_database_name(MyDatabaseId);
+
+	/* lock_membership() does not exclude a caller in another database. */
+	LockSharedObject(DatabaseRelationId, InvalidOid, 0, ExclusiveLock);
+	if (in_home_database())
+		return;
+	if (!database_may_be_chosen())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a server can enter a cluster only in the database that quorum.database names"),
+				 errdetail("This is database \"%s\", and quorum.database is \"%s\".", database, late_settings_database()),
+				 errhint("Connect to that database, or change quorum.database and restart the server.")));
+	require_workers();
+	setting_store("quorum.database", database);
+	workers_expect_reconnection();
+	settings_reload();
+	require_workers();
+}
+
 /* 63 random bits, so that it is positive as a bigint; 0 means none. */
 static uint64
 draw_cluster_id(void)
@@ -184,6 +211,7 @@ begin_first_node(const char *node_name, const char *conninfo)
 	check_conninfo(conninfo, "conninfo");
 	lock_membership();
 	refuse_if_member();
+	choose_database();
 	require_workers();
 }
 

@@ -18,6 +18,12 @@ extern void unlock_membership(void);
 /* 53400 if some of this instance's background workers can't be started; waits while they are. */
 extern void require_workers(void);
 
+/*
+ * Makes this database quorum.database, if that may still be chosen.  That is not rolled back.  55000
+ * if the server has another one.
+ */
+extern void choose_database(void);
+
 /* Was this database part of a cluster before, and has it not been made ordinary since? */
 extern bool database_has_remains(void);
 

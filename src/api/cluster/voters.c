@@ -16,12 +16,14 @@
 
 #include "catalog/pg_type.h"
 #include "fmgr.h"
+#include "mb/pg_wchar.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
+#include "api/cluster/voters.h"
 #include "base/node/log_format.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/turn.h"
@@ -128,6 +130,44 @@ why_unfit(const MemberState *member, int64 began_us, uint64 chosen_index)
 	return NULL;
 }
 
+static char *
+why_no_link(const MemberState *from, const MemberState *to)
+{
+	KnownNode	node;
+	const char *error = "";
+
+	/* The leader's own links were judged above.  A voter that is down does not prevent a promotion. */
+	if (from->node_id == shmem_node_id() || !known_nodes_find(from->node_id, &node) || !known_node_is_fresh(&node))
+		return NULL;
+	for (const ReportedLink *link = node.report.links; link < &node.report.links[node.report.link_count]; link++)
+	{
+		if (link->node_id == to->node_id && (link->state == LINK_UP || link->node_has_stopped))
+			return NULL;
+		if (link->node_id == to->node_id)
+			error = link->error;
+	}
+	return psprintf("Node \"%s\" has no link to node \"%s\". %.*s", from->node_name, to->node_name,
+					pg_encoding_verifymbstr(GetDatabaseEncoding(), error, (int) strlen(error)), error);
+}
+
+/* A link that is missing between two voters stops the cluster when the leader fails. */
+static char *
+why_not_linked(const NodeStatus *status, const MemberState *learner, const MemberChange *change)
+{
+	char	   *why = NULL;
+
+	for (const MemberState *other = status->members; other < &status->members[status->member_count] && why == NULL; other++)
+	{
+		bool		will_vote = other->is_voter;
+
+		for (int i = 0; i < change->node_count; i++)
+			will_vote |= change->node_ids[i] == other->node_id;
+		if (will_vote && other != learner && is_connected(other) && (why = why_no_link(learner, other)) == NULL)
+			why = why_no_link(other, learner);
+	}
+	return why;
+}
+
 /* Waits briefly for each learner, so that none is promoted unless all of them can be. */
 static void
 require_fit_learners(NodeStatus *status, const MemberChange *change)
@@ -147,6 +187,8 @@ require_fit_learners(NodeStatus *status, const MemberChange *change)
 		{
 			member = require_member(status, change->node_ids[i]);
 			why = member->is_voter ? NULL : why_unfit(member, began_us, chosen_index);
+			if (why == NULL && !member->is_voter)
+				why = why_not_linked(status, member, change);
 		}
 		if (why == NULL)
 			return;
@@ -350,7 +392,7 @@ warn_of_verdict(const MemberState *member)
 	pfree(nodes);
 }
 
-static void
+void
 set_voters(const Datum *names, int count, bool as_voter)
 {
 	MemberChange change = {.kind = MEMBER_SET_VOTERS, .as_voter = as_voter, .node_count = count};

@@ -23,6 +23,7 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/node/config.h"
+#include "base/node/late_settings.h"
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/relcache_callbacks.h"
@@ -121,14 +122,18 @@ pg_attribute_hot bool
 in_home_database(void)
 {
 	static Oid	known_database = InvalidOid;
+	static const char *known_home = NULL;
 	static bool is_home = false;
+	const char *home = late_settings_database();
 
-	if (known_database != MyDatabaseId && can_read_catalogs())
+	/* A statement that has run since before the server entered its cluster must notice that, too. */
+	if ((known_database != MyDatabaseId || known_home != home) && can_read_catalogs())
 	{
 		char	   *name = get_database_name(MyDatabaseId);
 
-		is_home = name != NULL && strcmp(name, quorum_database) == 0;
+		is_home = name != NULL && strcmp(name, home) == 0;
 		known_database = MyDatabaseId;
+		known_home = home;
 	}
 	return is_home;
 }

@@ -55,6 +55,7 @@ typedef struct WorkersShared
 } WorkersShared;
 
 static WorkersShared *shared = NULL;
+static char connected_home[NAMEDATALEN];	/* quorum.database when this worker connected to it, or empty */
 
 static void
 note_start(int max_wait_ms)
@@ -127,6 +128,8 @@ worker_reload_config(void)
 		return false;
 	ConfigReloadPending = false;
 	ProcessConfigFile(PGC_SIGHUP);
+	if (connected_home[0] != '\0' && strncmp(connected_home, quorum_database, NAMEDATALEN - 1) != 0)
+		proc_exit(1);			/* to be restarted in the chosen database; see late_settings.h */
 	return true;
 }
 
@@ -171,7 +174,10 @@ worker_connect(void)
 	if (OidIsValid(database))
 		BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
 	else
+	{
+		strlcpy(connected_home, quorum_database, sizeof(connected_home));
 		BackgroundWorkerInitializeConnection(quorum_database, NULL, 0);
+	}
 	workers_default_database = database;
 	before_shmem_exit(clean_up_at_exit, (Datum) 0);
 	database_settings_undo();
@@ -223,6 +229,13 @@ workers_remind_postmaster(void)
 		return;
 	reminded_at = monotonic_us();
 	SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
+}
+
+void
+workers_expect_reconnection(void)
+{
+	note_start(START_TIMEOUT_MS);
+	(void) pg_atomic_fetch_and_u32(&shared->started, ~(1u << WORKER_APPLY | 1u << WORKER_CHECK));
 }
 
 bool

@@ -70,6 +70,9 @@ extern void worker_note_started(QuorumWorker number);
 #define WORKERS_REMINDER_MS 1000
 extern void workers_remind_postmaster(void);
 
+/* Counts the workers in quorum.database as not started, because that setting has just changed. */
+extern void workers_expect_reconnection(void);
+
 /* Have all workers started since shared memory was created? */
 extern bool workers_are_complete(void);
 

@@ -108,6 +108,20 @@ conninfo_get_option(const char *conninfo, const char *keyword)
 }
 
 char *
+conninfo_with_default(const char *conninfo, const char *keyword, const char *value)
+{
+	const char *present = conninfo_get_option(conninfo, keyword);
+	StringInfoData text;
+
+	initStringInfo(&text);
+	appendStringInfo(&text, "%s %s=", conninfo_for_display(conninfo), keyword);
+	append_value(&text, present != NULL && present[0] != '\0' ? present : value);
+
+	/* libpq's order makes equal options give equal strings, but would drop a password. */
+	return strcmp(keyword, "password") == 0 ? text.data : conninfo_for_display(text.data);
+}
+
+char *
 conninfo_get_user(const char *conninfo)
 {
 	return conninfo_get_option(conninfo, "user");

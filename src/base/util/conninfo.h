@@ -19,6 +19,9 @@ extern void conninfo_get_address(const char *conninfo, char **host, char **port)
 /* NULL if it does not set that option.  palloc'd. */
 extern char *conninfo_get_option(const char *conninfo, const char *keyword);
 
+/* A valid connection string in keyword form, with that option added if it lacks it.  palloc'd. */
+extern char *conninfo_with_default(const char *conninfo, const char *keyword, const char *value);
+
 /* The role that it names; NULL: it names none.  palloc'd. */
 extern char *conninfo_get_user(const char *conninfo);
 

@@ -55,7 +55,7 @@ stored_password(const char *role)
 }
 
 /* libpq reads the password file when a connection starts.  This one ends before its login. */
-static char *
+char *
 password_in_file(const char *conninfo)
 {
 	PGconn	   *connection = PQconnectStart(conninfo);

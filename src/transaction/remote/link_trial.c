@@ -32,7 +32,7 @@ check_identity(PeerConnection *peer, const char *target, const char *node_name)
 
 	peer_set_query_timeout(peer, TRIAL_TIMEOUT_MS);
 	check_is_quorum_node(peer, target, "quorum_peer");
-	answer = peer_query(peer, "SELECT FROM quorum.status WHERE node_name = $1", 1, &node_name);
+	answer = peer_query(peer, "SELECT FROM quorum.status WHERE coalesce(node_name, '') = $1", 1, &node_name);
 	if (answer->row_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -66,7 +66,7 @@ identity_error(PeerConnection *peer, const char *target, const char *node_name)
 LinkTrial
 link_try(const char *conninfo, const char *node_name)
 {
-	char	   *target = psprintf("node \"%s\"", node_name);
+	const char *target = node_name[0] != '\0' ? psprintf("node \"%s\"", node_name) : "the joining node";
 	PeerConnection *peer;
 	ErrorData  *error;
 	LinkTrial	trial = {0};

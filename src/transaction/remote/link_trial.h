@@ -16,7 +16,10 @@ typedef struct LinkTrial
 	char	   *password;		/* that it works with; NULL if it does not, or needs none */
 } LinkTrial;
 
-/* Works if the conninfo leads to that node, as a member of quorum_peer.  Waits a few seconds. */
+/*
+ * Works if the conninfo leads to that node, as a member of quorum_peer.  Waits a few seconds.  The
+ * empty name stands for a server that is in no cluster.
+ */
 extern LinkTrial link_try(const char *conninfo, const char *node_name);
 
 /* The same, but tries again for a moment while the server is busy. */

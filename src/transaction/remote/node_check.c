@@ -23,6 +23,7 @@
 #include "base/node/config.h"
 #include "base/node/former_member.h"
 #include "base/node/identity.h"
+#include "base/node/late_settings.h"
 #include "base/node/log_format.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
@@ -247,6 +248,13 @@ quorum_instance_id(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(own_instance_id()));
 }
 
+bool
+database_may_be_chosen(void)
+{
+	return !identity_exists() && former_member_get() == NULL && !instance_is_replicated() &&
+		late_settings_database() == quorum_database && setting_is_unset("quorum.database");
+}
+
 /* Called while the extension is created. */
 Datum
 quorum_check_installation(PG_FUNCTION_ARGS)
@@ -256,7 +264,7 @@ quorum_check_installation(PG_FUNCTION_ARGS)
 	require_shared_state();
 
 	/* A worker installs the extension in a database that is about to be adopted. */
-	if (!in_quorum_database() && !(MyBackendType == B_BG_WORKER && instance_is_replicated()))
+	if (!in_quorum_database() && !(MyBackendType == B_BG_WORKER && instance_is_replicated()) && !database_may_be_chosen())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pg_quorum can be created only in the database that quorum.database names"),

@@ -24,6 +24,9 @@ extern bool has_identity_file(void);
 /* 55000 if this instance has an identity already. */
 extern void refuse_if_member(void);
 
+/* Is quorum.database unset, on a server that has nothing to do with a cluster yet? */
+extern bool database_may_be_chosen(void);
+
 /* 42602 unless it consists of 1 to 63 of a-z, 0-9, _ and -, and starts with a letter or digit. */
 extern void check_node_name(const char *node_name);
 

@@ -355,22 +355,39 @@ peer_connect(const char *conninfo, const char *user, const char *target, char **
 	return peer_connect_to(conninfo, user, same_database(), target, why_not);
 }
 
+static const char *
+login_hint(PeerConnection *peer)
+{
+	if (PQconnectionNeedsPassword(peer->conn))
+		return psprintf("The password file of the connecting server has no line for role \"%s\" at that address. "
+						"quorum.init() and quorum.join() take the password and store it.", PQuser(peer->conn));
+	if (PQconnectionUsedPassword(peer->conn))
+		return psprintf("Check that role \"%s\" exists there with this password, and has LOGIN and the CONNECT "
+						"privilege on database \"%s\".", PQuser(peer->conn), PQdb(peer->conn));
+	if (peer->was_accepted)
+		return psprintf("Check that role \"%s\" and database \"%s\" exist there, and that pg_hba.conf accepts them.",
+						PQuser(peer->conn), PQdb(peer->conn));
+	return "Check the conninfo, that the server there is running, and its pg_hba.conf.";
+}
+
 PeerConnection *
 peer_connect_to(const char *conninfo, const char *user, const char *database, const char *target,
 				char **why_not)
 {
 	PeerConnection *peer = create_connection(conninfo, user, database, target);
 	char	   *reason = finish_connecting(peer, PEER_CONNECT_TIMEOUT_MS);
+	const char *hint;
 
 	if (reason == NULL)
 		return peer;
+	hint = login_hint(peer);
 	peer_close(peer);
 	if (why_not == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
 				 errmsg("could not connect to %s", target),
 				 errdetail_internal("%s", reason),
-				 errhint("Check the conninfo, that the server there is running, and its pg_hba.conf.")));
+				 errhint("%s", hint)));
 	*why_not = reason;
 	return NULL;
 }

@@ -60,12 +60,11 @@ sub is_refused
 
 my @init = ('init', $n1->as_node, '-d', 'app', '--tls', $Machine::tls, '--restart', '--log', $n1->{log},
 	'--peers', join(',', map { $_->address } $n2, $n3));
-$n1->ctl_is([ @init, qw(--no-adopt --writes any) ], 0, qr/\A(?!.*read-only).*joining with --logical/s, 'init says how to join');
-is_refused($n2, [ $n2->join_through($n1) ], qr/with its own data.*use --logical/, 'a plain join');
+$n1->ctl_is([ @init, '--independent' ], 0, qr/\A(?!.*read-only).*keeps its own data/s, 'init says how to join');
 $n1->sql(q{SELECT quorum.set_writes('leader')});
 is_refused($n2, [ $n2->join_through($n1), '--logical' ], qr/set_writes\('any'\)/, 'a join in single-primary mode');
 $n1->sql(q{SELECT quorum.set_writes('any')});
-$n2->ctl_is([ $n2->join_through($n1), '--logical' ], 0, qr/n2 is a learner until/, 'join --logical');
+$n2->ctl_is([ $n2->join_through($n1) ], 0, qr/n2 is a learner until/, 'a join needs no --logical');
 is($_->sql('SHOW quorum.read_lease'), '500ms', 'independent servers get the longest lease') foreach $n1, $n2;
 is($n2->sql('SHOW shared_preload_libraries'), 'pg_quorum', "the member's other libraries are not taken over");
 is_refused($n1, \@init, qr/Add --no-adopt/, 'an adoption');
@@ -74,6 +73,7 @@ $n1->sql(q{INSERT INTO account VALUES (1)});
 $n1->sql(q{SELECT quorum.replicate('account')});
 $n3->sql($_, 'postgres') foreach 'ALTER DATABASE app RENAME TO real_app', q{CREATE DATABASE app ENCODING 'LATIN1' TEMPLATE template0};
 is_refused($n3, [ $n3->join_through($n2), '--logical' ], qr/encoding "LATIN1" here/, 'a database with another encoding');
+$n3->ctl_is([ $n3->join_through($n2), qw(-d real_app --dry-run) ], 0, qr/join the cluster/, '-d names another database');
 $n3->sql($_, 'postgres') foreach 'DROP DATABASE app', 'ALTER DATABASE real_app RENAME TO app';
 $n3->sql('INSERT INTO account VALUES (3)');
 $n3->ctl_is([ $n3->join_through($n2), '--logical' ], 3, qr/\A(?!.*(?:could not undo|--rebuild)).*has rows.*--overwrite/s,
@@ -120,8 +120,7 @@ $n2->{data} = "$n2->{home}/backup";
 $n2->start;
 $n1->ctl_is([ 'remove', $n1->server, 'n2' ], 0, qr/remove n2/, 'the old member is removed');
 $n1->sql('INSERT INTO account VALUES (10)');
-is_refused($n2, [ $n2->join_through($n1) ], qr/use --logical/, 'the plain join of a backup');
-$n2->ctl_is([ $n2->join_through($n1), '--logical' ], 0, qr/n2 is a voter/, 'the backup joins with --logical');
+$n2->ctl_is([ $n2->join_through($n1) ], 0, qr/n2 is a voter/, 'the backup joins as it is');
 is($n2->sql('DELETE FROM account WHERE id = 10 RETURNING id'), 10, 'and has caught up');
 keeps_its_own($n2, 'after a restore');
 

@@ -1,6 +1,6 @@
 # Tier: extra
 # docs/MARKED-TABLES.md and the first example of README.md work as written, and give the results that they
-# show, on three existing servers with the addresses that the page names.
+# show, on three existing servers with passwords and the addresses that the page names, through psql alone.
 use strict;
 use warnings;
 use FindBin;
@@ -17,15 +17,15 @@ my ($page, $readme) = map { Manual->new($_, 'marked_tables_manual') } 'docs/MARK
 my $cluster = QuorumCluster->new(nodes => [], setup => 'tables', namespaces => 1, network => '10.0.0', form => 0);
 
 # PostgreSQL's defaults, which the test framework changes, and patience for a busy machine.
-my $defaults = "wal_level = replica\nmax_wal_senders = 10\nquorum.election_timeout = 3s\n";
-my ($n1, $n2, $n3) = map { Manual::machine($cluster, $_, $defaults, '') } 'n1', 'n2', 'n3';
+my $defaults = "wal_level = replica\nmax_wal_senders = 10\nlisten_addresses = '*'\nquorum.election_timeout = 3s\n";
+my ($n1, $n2, $n3) = map { Manual::machine($cluster, $_, $defaults, "host all all 10.0.0.0/24 scram-sha-256\n") } 'n1', 'n2', 'n3';
 
 # A comment after a statement is its error ("ERROR 25006"), or the result of a query with FROM, or else prose.
 sub run_statement
 {
 	my ($node, $session, $statement, $comment) = @_;
 	my ($sqlstate) = $comment =~ /^ERROR (\w{5})/;
-	my $rows = !$sqlstate && $statement =~ /^SELECT .* FROM / ? $comment =~ s/ \| /|/gr : undef;
+	my $rows = !$sqlstate && $statement =~ /^SELECT .* FROM (?!quorum\.health)/ ? $comment =~ s/ \| /|/gr : undef;
 
 	# This view never waits, and a node needs a moment to notice that another has come or gone.
 	QuorumCluster::wait_until("$statement to return $rows", sub { $node->sql($statement) eq $rows })
@@ -65,14 +65,33 @@ foreach my $node ($cluster->nodes)
 	$node->sql('CREATE ROLE app; ALTER DATABASE app OWNER TO app; SET ROLE app;' . $page->block(qr/CREATE TABLE invoice/)
 		  . 'INSERT INTO invoice (total) VALUES (1)');
 }
-my %command_on = Shell::by_machine($page->block(qr/quorumctl init/));
-Shell::run($_, $command_on{ $_->{peer_address} }) foreach $cluster->nodes;
+is($page->block(qr/quorum\.init/), $readme->block(qr/quorum\.init/), 'the page begins as the README does');
+my ($on_each, @on_one) = split(/\n\n/, $readme->block(qr/quorum\.init/));
+foreach my $node ($cluster->nodes)
+{
+	$node->sql($on_each);
+	Shell::as_account_of($node, sub { $node->restart });
+}
+$cluster->node(/^-- on (n\d)/)->sql($_, timeout => 120) foreach @on_one;
 $cluster->all_show('SELECT voters, writes, total FROM quorum.status, invoice', '3|any|1',
 	'all servers vote, and have kept their rows');
 $cluster->wait_for_newest_log_format;
 $_->sql($page->block(qr/^GRANT/)) foreach $cluster->nodes;
 
 follow($readme->block(qr/replicate/));
+
+# Each loss needs the links between the other two.
+foreach my $lost ($n3, $n2, $n1)
+{
+	my ($writer, $reader) = grep { $_ != $lost } $cluster->nodes;
+	my $insert = sprintf(q{INSERT INTO flag VALUES ('%s', true) ON CONFLICT DO NOTHING}, $lost->name);
+	QuorumCluster::wait_until('all nodes to be up', sub { $writer->sql('SELECT failures_tolerated FROM quorum.status') eq '1' });
+	$lost->stop('immediate');
+	QuorumCluster::wait_until('a write to commit', sub { eval { $writer->sql($insert); 1 } });
+	is($reader->sql(sprintf(q{SELECT enabled FROM flag WHERE name = '%s'}, $lost->name)), 't', 'writes go on without ' . $lost->name);
+	Shell::as_account_of($lost, sub { $lost->start });
+}
+QuorumCluster::wait_until('all nodes to be well', sub { $n1->sql(q{SELECT count(*) FROM quorum.health WHERE state = 'ok'}) == 3 });
 
 my $marking = 'SET ROLE app;' . $page->block(qr/replicate_tables\('\{plan, account\}'\)/);
 $n3->sql('UPDATE plan SET price = 25 WHERE id = 2');

@@ -1,0 +1,23 @@
+/*
+ * join_links.h
+ *	  Tries the links that a joining node will need.  Process: client backend of that node.
+ */
+#ifndef QUORUM_JOIN_LINKS_H
+#define QUORUM_JOIN_LINKS_H
+
+#include "postgres.h"
+
+#include "transaction/remote/peer_query.h"
+
+typedef enum JoinLinks
+{
+	LINKS_TO_LEADER,			/* enough for a learner */
+	LINKS_TO_VOTERS,
+	LINKS_WITH_PASSWORDS		/* to all members, after both sides have stored the password */
+} JoinLinks;
+
+/* Raises an error that names the first missing link.  Skips the members that `member` cannot reach. */
+extern void join_check_links(PeerConnection *member, const char *node_name, const char *conninfo,
+							 JoinLinks links);
+
+#endif							/* QUORUM_JOIN_LINKS_H */

@@ -1,0 +1,19 @@
+/*
+ * peer_role.h
+ *	  The role that nodes log in as, and the server's password file.  Process: client backends.
+ */
+#ifndef QUORUM_PEER_ROLE_H
+#define QUORUM_PEER_ROLE_H
+
+#include "postgres.h"
+
+/*
+ * Creates the role that this server's conninfo names, gives it its privileges, and stores its
+ * password.  None of that is rolled back.  An existing role must be a peer role with that password.
+ */
+extern void peer_role_set_up(const char *conninfo, const char *password);
+
+/* Lets this server log in to that one with the password that it has for its own conninfo, if any. */
+extern void peer_role_allow(const char *own_conninfo, const char *conninfo);
+
+#endif							/* QUORUM_PEER_ROLE_H */

@@ -1,0 +1,245 @@
+/*
+ * set_up.c
+ *	  quorum.init() and quorum.join(): what quorumctl's commands of those names do, from SQL.
+ *
+ * They prepare the login and the settings, and then do what create_cluster() and join_cluster() do.
+ * The preparations are not undone after a failure, and a repeated call finds them in place.
+ *
+ * Runs in the client backend of a superuser.  Must never show the password.
+ *
+ * Locks: see membership.c.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "commands/dbcommands.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+
+#include "api/cluster/join.h"
+#include "api/cluster/join_links.h"
+#include "api/cluster/membership.h"
+#include "api/cluster/peer_role.h"
+#include "api/cluster/set_writes.h"
+#include "api/cluster/voters.h"
+#include "base/node/late_settings.h"
+#include "base/node/shmem.h"
+#include "base/util/conninfo.h"
+#include "ipc/status/config_digest.h"
+#include "transaction/remote/node_check.h"
+
+#define PEER_ROLE "quorum_link"
+
+/* Tells a learner that waits for a second one from a read replica; see quorumctl/membership/voters.py. */
+#define WANTS_VOTE "quorumctl.wants_vote"
+
+PG_FUNCTION_INFO_V1(quorum_init);
+PG_FUNCTION_INFO_V1(quorum_join);
+
+#define TEXT_ARGUMENT(number) text_to_cstring(PG_GETARG_TEXT_PP(number))
+
+/* ---- common to both ---- */
+
+static void
+hide_statement(void *argument)
+{
+	errhidestmt(true);
+	errhidecontext(true);		/* it quotes the statement of a calling function */
+}
+
+/* The statement's text may contain the password, so it is kept from the log and pg_stat_activity. */
+static Datum
+run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const char *name)
+{
+	ErrorContextCallback hiding = {.previous = error_context_stack, .callback = hide_statement};
+
+	error_context_stack = &hiding;
+	pgstat_report_activity(STATE_RUNNING, psprintf("SELECT %s(...)", name));
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to call %s()", name),
+				 errhint("Members of quorum_admin can call quorum.create_cluster() and quorum.join_cluster().")));
+	for (int i = 0; i < PG_NARGS(); i++)
+		if (PG_ARGISNULL(i))
+			ereport(ERROR,
+					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+					 errmsg("the arguments of %s() must not be null", name)));
+	function(fcinfo);
+	error_context_stack = hiding.previous;
+	PG_RETURN_VOID();
+}
+
+static void
+check_call(const char *node_name, const char *password, const char *function)
+{
+	if (password[0] == '\0' || strpbrk(password, "\r\n") != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the password must not be empty or contain a line break")));
+	check_node_name(node_name);
+	require_shared_state();
+	refuse_if_member();
+
+	/* Other processes must see the extension, and a rollback would undo nothing. */
+	PreventInTransactionBlock(true, function);
+}
+
+/* Fills in what a connection string leaves out, from this server. */
+static char *
+complete(const char *conninfo, const char *parameter, const char *role, const char *port)
+{
+	check_conninfo(conninfo, parameter);
+	conninfo = conninfo_with_default(conninfo, "dbname", get_database_name(MyDatabaseId));
+	if (strcmp(GetConfigOption("ssl", false, false), "on") == 0)
+		conninfo = conninfo_with_default(conninfo, "sslmode", "require");
+	return conninfo_with_default(conninfo_with_default(conninfo, "user", role), "port", port);
+}
+
+static void
+store_if_unset(const char *name, const char *value)
+{
+	if (setting_is_unset(name))
+		setting_store(name, value);
+}
+
+/* ---- quorum.init() ---- */
+
+static void
+init(FunctionCallInfo fcinfo)
+{
+	char	   *node_name = TEXT_ARGUMENT(0);
+	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", PEER_ROLE, GetConfigOption("port", false, false));
+	char	   *password = TEXT_ARGUMENT(2);
+	WritesMode	writes = writes_mode_of(TEXT_ARGUMENT(3));
+
+	check_call(node_name, password, "quorum.init()");
+	begin_first_node(node_name, conninfo);
+	refuse_remains();
+	peer_role_set_up(conninfo, password);
+	check_leads_to_instance(conninfo, "this node", own_instance_id());
+
+#define FOR_EVERY_CLUSTER(name, value) store_if_unset(name, value);
+#define FOR_INDEPENDENT_SERVERS(name, value) if (writes == WRITES_ANY) store_if_unset(name, value);
+#include "../../../quorumctl/new_cluster_settings.def"
+	if (writes == WRITES_ANY)
+		setting_store("quorum.independent", "on");
+	settings_reload();
+
+	create_first_node(node_name, conninfo, 0);
+	if (writes != WRITES_ANY)
+		set_writes(writes);
+}
+
+Datum
+quorum_init(PG_FUNCTION_ARGS)
+{
+	return run_hidden(init, fcinfo, "quorum.init");
+}
+
+/* ---- quorum.join() ---- */
+
+/* This server keeps the settings that it has a value for, and those of its machine. */
+static void
+copy_settings(PeerConnection *member)
+{
+	PeerResult *settings = peer_query(member, "SELECT name, pg_catalog.current_setting(name), context = 'postmaster'"
+									  " FROM pg_catalog.pg_settings WHERE name LIKE 'quorum.%' AND name <> 'quorum.database'"
+									  " AND source IN ('configuration file', 'command line')", 0, NULL);
+
+	for (int i = 0; i < settings->row_count; i++)
+	{
+		const char *name = settings->rows[i][0];
+		const char *value = settings->rows[i][1];
+
+		if (strncmp(name, "quorum.", strlen("quorum.")) != 0 || setting_belongs_to_machine(name) || !setting_is_unset(name))
+			continue;
+		if (settings->rows[i][2][0] != 't' || strcmp(name, "quorum.read_lease") == 0)
+			setting_store(name, value);
+		else if (strcmp(value, GetConfigOption(name, false, false)) != 0)
+			ereport(WARNING,
+					(errmsg("the cluster sets %s to \"%s\", and this server does not", name, value),
+					 errhint("Set it with ALTER SYSTEM, and restart this server.")));
+	}
+	settings_reload();
+}
+
+static bool
+wants_vote(const MemberState *learner)
+{
+	char	   *why_not;
+	PeerConnection *peer = peer_connect(learner->conninfo, NULL, psprintf("node \"%s\"", learner->node_name), &why_not);
+
+	return peer != NULL &&
+		peer_query(peer, "SELECT WHERE pg_catalog.current_setting('" WANTS_VOTE "', true) = 'on'", 0, NULL)->row_count > 0;
+}
+
+/* Two voters tolerate no failure, so the first node that joins remains a learner until there is a second. */
+static void
+become_voter(const char *node_name)
+{
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	Datum		names[QUORUM_MAX_MEMBERS] = {CStringGetTextDatum(node_name)};
+	int			count = 1;
+
+	shmem_get_status(status);
+	for (const MemberState *member = status->members; member < &status->members[status->member_count]; member++)
+		if (status->voter_count == 1 && !member->is_voter && member->node_id != shmem_node_id() && wants_vote(member))
+			names[count++] = CStringGetTextDatum(member->node_name);
+	if (status->voter_count == 1 && count == 1)
+	{
+		ereport(NOTICE,
+				(errmsg("node \"%s\" will vote when a third node has joined", node_name),
+				 errdetail("Two voters would tolerate no failure.")));
+		return;
+	}
+	set_voters(names, count, true);
+	shmem_get_status(status);
+	ereport(NOTICE, (errmsg("node \"%s\" is one of %d voters", node_name, status->voter_count)));
+}
+
+static void
+join(FunctionCallInfo fcinfo)
+{
+	char	   *node_name = TEXT_ARGUMENT(0);
+	char	   *via = complete(TEXT_ARGUMENT(2), "via", PEER_ROLE, DEF_PGPORT_STR);
+	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", conninfo_get_user(via), GetConfigOption("port", false, false));
+	char	   *password = TEXT_ARGUMENT(3);
+	PeerConnection *member;
+
+	check_call(node_name, password, "quorum.join()");
+
+	/* First, so that a mistyped password or address changes nothing here. */
+	member = connect_to_member(conninfo_with_default(via, "password", password));
+	choose_database();
+	peer_role_set_up(conninfo, password);
+	peer_role_allow(conninfo, via);
+	check_leads_to_instance(conninfo, "this node", own_instance_id());
+	join_check_links(member, node_name, conninfo, LINKS_WITH_PASSWORDS);
+	copy_settings(member);
+	peer_close(member);
+
+	join_as_learner(node_name, conninfo, via, PG_GETARG_BOOL(5));
+
+	/* Again, because another node may have joined at the same time. */
+	member = connect_to_leader(via);
+	join_check_links(member, node_name, conninfo, LINKS_WITH_PASSWORDS);
+	peer_close(member);
+
+	/* ALTER SYSTEM knows a custom setting only once this process has a value for it. */
+	SetConfigOption(WANTS_VOTE, "off", PGC_SUSET, PGC_S_FILE);
+	setting_store(WANTS_VOTE, PG_GETARG_BOOL(4) ? "on" : "off");
+	settings_reload();
+	if (PG_GETARG_BOOL(4))
+		become_voter(node_name);
+}
+
+Datum
+quorum_join(PG_FUNCTION_ARGS)
+{
+	return run_hidden(join, fcinfo, "quorum.join");
+}
