@@ -43,6 +43,13 @@ extern void replicated_tables_visit(void (*visitor) (Oid relid));
 /* Is there any?  Sets no transaction snapshot, if there is none yet. */
 extern bool replicated_tables_exist(void);
 
+/*
+ * For reads, which must also wait at a suspended table: the others may have resumed and changed it.  An
+ * upgrade's session is exempt, since apply may be waiting for it.
+ */
+extern bool relation_is_shared(Oid relid);
+extern bool shared_tables_exist(void);
+
 /* Is any of them quarantined on this node? */
 extern bool replicated_tables_quarantined(void);
 

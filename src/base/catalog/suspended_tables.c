@@ -115,6 +115,7 @@ suspended_table_add(Oid relid, uint64 table_id, const char *shared_sum, const ch
 						quote_literal_cstr(shared_sum), quote_literal_cstr(own_sum), relid));
 	(void) run(psprintf("INSERT INTO quorum.suspended_key SELECT %u::oid, %s FROM ONLY %s AS t",
 						relid, key_hash(relid, "t"), qualified_name_of(relid)));
+	replicated_tables_invalidate();
 }
 
 char *
@@ -136,6 +137,7 @@ suspended_table_release(Oid relid)
 		return;
 	(void) run(psprintf("DELETE FROM quorum.suspended_table WHERE relation = %u::oid", relid));
 	(void) run(psprintf("DELETE FROM quorum.suspended_key WHERE relation = %u::oid", relid));
+	replicated_tables_invalidate();
 }
 
 void

@@ -257,7 +257,7 @@ locks_replicated_table(Node *statement)
 	if (!IsA(statement, LockStmt) && !IsA(statement, TruncateStmt))
 		return false;
 	foreach(cell, IsA(statement, LockStmt) ? ((LockStmt *) statement)->relations : ((TruncateStmt *) statement)->relations)
-		if (replicated_table_by_relid(RangeVarGetRelid(lfirst_node(RangeVar, cell), NoLock, true)) != NULL)
+		if (relation_is_shared(RangeVarGetRelid(lfirst_node(RangeVar, cell), NoLock, true)))
 			return true;
 	return false;
 }

@@ -209,7 +209,7 @@ may_see_a_gap(const QueryDesc *query)
 
 	return turn_is_shared() && turn_highest_granted() != 0 && plan->relationOids != NIL && !only_locks_rows_of_one_table(plan) &&
 		!IsolationUsesXactSnapshot() && !am_apply_worker && !IsInParallelMode() && IsTransactionState() && snapshot_is_unused(query->snapshot) &&
-		!exact_snapshot_is_newest(query->snapshot) && in_quorum_database() && replicated_tables_exist() && plan_reads_replicated_table(plan);
+		!exact_snapshot_is_newest(query->snapshot) && in_quorum_database() && shared_tables_exist() && plan_reads_replicated_table(plan);
 }
 
 /* Without a quorum, a query that only might read replicated tables goes on. */
@@ -312,7 +312,7 @@ static bool
 is_first_in_procedure(void)
 {
 	return nesting_level > 0 && (turn_is_shared() || !statement_has_waited()) && calling_portal != NULL && ActiveSnapshotSet() && !am_apply_worker && IsTransactionState() && in_quorum_database() &&
-		first_snapshot_is_open() && replicated_tables_exist();
+		first_snapshot_is_open() && shared_tables_exist();
 }
 
 /*

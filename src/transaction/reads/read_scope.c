@@ -49,16 +49,10 @@
 #include "transaction/reads/read_barrier.h"
 #include "transaction/sessions/writer.h"
 
-static bool
-is_replicated(Oid relid)
-{
-	return replicated_table_by_relid(relid) != NULL;
-}
-
 pg_attribute_hot bool
 replicated_data_exists(void)
 {
-	return replicated_tables_exist() || database_capture_is_complete();
+	return shared_tables_exist() || database_capture_is_complete();
 }
 
 /* The setting at the statement's start.  If a function turns it off, it is too late to wait first. */
@@ -74,7 +68,7 @@ read_scope_begin_statement(void)
 pg_attribute_hot bool
 barrier_is_deferred(void)
 {
-	return may_defer && !replicated_schemas_exist() && !database_capture_is_complete() && replicated_tables_exist();
+	return may_defer && !replicated_schemas_exist() && !database_capture_is_complete() && shared_tables_exist();
 }
 
 /* ---- functions ---- */
@@ -179,7 +173,7 @@ plan_uses_replicated_large_objects(const PlannedStmt *plan)
 static bool
 has_replicated_rows(Oid relid)
 {
-	return is_replicated(relid) ||
+	return relation_is_shared(relid) ||
 		(get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && relation_has_replicated_schema(relid));
 }
 
@@ -213,7 +207,7 @@ insert_reads_replicated_table(const PlannedStmt *plan)
 		RangeTblEntry *entry = lfirst_node(RangeTblEntry, cell);
 
 		index++;
-		if (entry->rtekind == RTE_RELATION && !IS_RESULT_RELATION(plan, index) && is_replicated(entry->relid))
+		if (entry->rtekind == RTE_RELATION && !IS_RESULT_RELATION(plan, index) && relation_is_shared(entry->relid))
 			return true;
 	}
 	return false;
@@ -252,7 +246,7 @@ plan_names_replicated_table(const PlannedStmt *plan)
 	ListCell   *cell;
 
 	foreach(cell, plan->relationOids)
-		if (is_replicated(lfirst_oid(cell)))
+		if (relation_is_shared(lfirst_oid(cell)))
 			return true;
 	return false;
 }
@@ -281,7 +275,7 @@ plan_blocks_apply(const PlannedStmt *plan)
 	ListCell   *cell;
 
 	foreach(cell, plan->relationOids)
-		if (is_replicated(lfirst_oid(cell)) && is_locked_against_writes(lfirst_oid(cell)))
+		if (relation_is_shared(lfirst_oid(cell)) && is_locked_against_writes(lfirst_oid(cell)))
 			return true;
 	return false;
 }
@@ -296,7 +290,7 @@ trigger_may_read(const Trigger *trigger)
 		strcmp(trigger->tgname, CAPTURE_TRIGGER_NAME) == 0 || strcmp(trigger->tgname, TRUNCATE_TRIGGER_NAME) == 0)
 		return false;
 	if (RI_FKey_trigger_type(trigger->tgfoid) != RI_TRIGGER_NONE)
-		return OidIsValid(trigger->tgconstrrelid) && is_replicated(trigger->tgconstrrelid);
+		return OidIsValid(trigger->tgconstrrelid) && relation_is_shared(trigger->tgconstrrelid);
 	return true;
 }
 
@@ -370,7 +364,7 @@ copy_needs_read_barrier(const CopyStmt *statement)
 	relid = RangeVarGetRelid(statement->relation, statement->is_from ? RowExclusiveLock : NoLock, true);
 	if (!OidIsValid(relid))
 		return replicated_schemas_exist();	/* the wait may bring the table */
-	if (barrier_is_deferred() && !is_replicated(relid))
+	if (barrier_is_deferred() && !relation_is_shared(relid))
 		return false;
 
 	/* Unique indexes are read too, and another node may have deleted a key. */
@@ -396,8 +390,8 @@ validates_local_key(const AlterTableStmt *statement)
 		if (key == NULL || key->contype != CONSTR_FOREIGN || key->skip_validation)
 			continue;
 		referenced = RangeVarGetRelid(key->pktable, NoLock, true);
-		if (is_replicated(referenced) && !is_locked_against_writes(referenced))
-			return !is_replicated(RangeVarGetRelid(statement->relation, NoLock, true));
+		if (relation_is_shared(referenced) && !is_locked_against_writes(referenced))
+			return !relation_is_shared(RangeVarGetRelid(statement->relation, NoLock, true));
 	}
 	return false;
 }
@@ -408,7 +402,7 @@ utility_needs_read_barrier(Node *statement)
 	switch (nodeTag(statement))
 	{
 		case T_CopyStmt:
-			return replicated_tables_exist() && copy_needs_read_barrier((CopyStmt *) statement);
+			return shared_tables_exist() && copy_needs_read_barrier((CopyStmt *) statement);
 		case T_CallStmt:
 			return replicated_data_exists() && !barrier_is_deferred() &&
 				get_func_namespace(((CallStmt *) statement)->funcexpr->funcid) != get_namespace_oid("quorum", true);

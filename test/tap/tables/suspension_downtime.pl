@@ -90,6 +90,10 @@ my $cents = 'UPDATE plan SET price = price * 100';
 upgrade_without_n3($cents, 'true');
 $n3->start;
 n3_waits(qr/rows have changed/, 'overwrite does not skip a migration of rows');
+$n1->sql('UPDATE plan SET price = price');
+is($n3->sqlstate($_), '25006', "$_ does not use rows that may have changed since the resumption")
+  foreach $prices, 'COPY plan TO STDOUT', 'INSERT INTO invoice VALUES (1)';
+is($n3->sql("SET quorum.read_consistency = 'local'; $prices"), 5, 'unless the session allows that');
 $n3->sql("$local $cents");
 n3_continues(500, 'it has run once');
 
