@@ -134,6 +134,12 @@ apply_noted_index(void)
 	return current.index;
 }
 
+uint32
+apply_noted_origin(void)
+{
+	return current.origin;
+}
+
 void
 apply_note_row(const ShownKey *key, const TupleTableSlot *row)
 {

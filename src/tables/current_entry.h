@@ -20,6 +20,7 @@ extern const SharedArea current_entry_area;
 
 extern void apply_note_entry(uint64 index, uint32 origin);	/* no table yet; index 0: no entry */
 extern uint64 apply_noted_index(void);
+extern uint32 apply_noted_origin(void);
 
 /* Record the table by name (NULL for none), or by OID without needing a lock.  Names are copied. */
 extern void apply_note_table(const char *schema_name, const char *table_name);

@@ -29,6 +29,8 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/node/shmem.h"
+#include "tables/current_entry.h"
 #include "tables/removed_keys.h"
 
 Oid
@@ -82,6 +84,13 @@ note_key(HeapTuple constraint, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	if ((old_row != NULL && array_contains_nulls(DatumGetArrayTypeP(old_key))) ||
 		(new_row != NULL && datumIsEqual(old_key, new_key, false, -1)))
 		return;
+
+	/*
+	 * Apply gets this node's own entry only if the session's transaction was lost.  That may have given
+	 * the local rows to another key first, so they are only reported.
+	 */
+	if (apply_noted_origin() == shmem_node_id())
+		old_row = new_row = NULL;
 
 	/* The end of this process's last WAL record is unique, and orders the changes of each key. */
 	notes = table_open(removed_keys_table(), RowExclusiveLock);

@@ -36,7 +36,6 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
-#include "tables/table_definition.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
@@ -55,6 +54,7 @@
 #include "replica/health/key_actions.h"
 #include "replica/health/orphans.h"
 #include "tables/removed_keys.h"
+#include "tables/table_definition.h"
 
 #define PASS_INTERVAL_MS 1000
 #define SLICE_MS 50

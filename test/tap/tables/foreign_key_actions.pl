@@ -101,22 +101,25 @@ settle();
 is(owners(9, 10), '- 10', 'a note survives a crash, and a server that catches up sees that a key has come back');
 is(owners(31), 11, 'a new reference to a reused key stays with the new row');
 
-# The session's own cascade is rolled back, and the apply worker commits the deletion.
+# The session's local UPDATE is rolled back, and the apply worker commits the deletion.
 if (QuorumCluster::is_long_run())
 {
 	my $leader = $cluster->wait_for_leader;
 	$leader->sql('CREATE TABLE visit (id int REFERENCES users ON DELETE CASCADE); INSERT INTO visit VALUES (12), (13)');
 	my $session = WaitingSession->new($leader);
-	$session->run('BEGIN; DELETE FROM users WHERE id = 12');
+	$session->run('BEGIN; UPDATE visit SET id = 13; DELETE FROM users WHERE id = 12');
 	my @stopped = map { $_->process_pid(qr/quorum consensus/) } $cluster->followers;
 	kill('STOP', @stopped);
 	$session->send('COMMIT');
 	$session->wait_until_waiting($leader);
 	$leader->sql("SELECT pg_terminate_backend($session->{backend_pid}, 10000)");
 	kill('CONT', @stopped);
-	ok($leader->poll_query_until('postgres', 'TABLE visit', '13'), 'a key acts on the origin too, if the session has died');
+	ok($leader->poll_query_until('postgres', q{SELECT count(*) = 1 FROM quorum.problems
+		WHERE problem = 'orphaned_rows' AND detail ~ 'visit'}), 'the origin reports the orphans, if the session has died');
+	is($leader->sql('SELECT count(*) FROM visit'), 2, 'and keeps the rows that the session wanted to keep');
 	$session->finish;
 	$leader->sql('DROP TABLE visit');
+	$cluster->switch_over($origin);    # the pause may have caused an election
 	settle();
 }
 
