@@ -143,6 +143,14 @@ class Observer:
         self._say(reason)
         return Reading(state=state)
 
+    def _ask(self) -> list[Row]:
+        if self._connection is not None and time.monotonic() < self._expiry:
+            # An administrator may have ended the session, which says nothing about the server.
+            with contextlib.suppress(Failure, OSError):
+                return self._connection.rows(QUERY)
+        self._disconnect()
+        return self._connect().rows(QUERY)
+
     def look(self) -> Reading:
         try:
             # A smart shutdown would wait for the connection.  So would DROP DATABASE on a server that is
@@ -154,9 +162,7 @@ class Observer:
                 return self._unavailable("unknown", "the server is not a member of a cluster")
             if self._connection is None and time.monotonic() < self._next_attempt:
                 return Reading()
-            if time.monotonic() >= self._expiry:
-                self._disconnect()
-            row, = (self._connection or self._connect()).rows(QUERY)
+            row, = self._ask()
         except (Failure, OSError) as failure:
             self._next_attempt = time.monotonic() + IDLE_SECONDS
             return self._unavailable("unknown", str(failure))

@@ -114,6 +114,17 @@ ok(QuorumCluster::wait_until('a lag between the limits', sub {
 }
 my $slow = send_bytes("GET / HTTP/1.1\r\n");
 
+# ---- an administrator who ends idle sessions ----
+
+ok(QuorumCluster::wait_until('three ended sessions without a 503', sub {
+	foreach my $round (1 .. 3)
+	{
+		$leader->sql("SELECT pg_terminate_backend(pid, 60000) FROM ($SESSIONS) AS own");
+		return 0 if endpoint($leader)->status('/primary') != 200;
+	}
+	return 1;
+}), 'the endpoint reconnects before it answers');
+
 # ---- a full server ----
 
 my $session = $leader->sql($SESSIONS);
