@@ -8,6 +8,10 @@ imagePullSecrets: []
 # Three nodes tolerate one failure, and five two.  Remove a node from the cluster before you lower this.
 replicas: 3
 
+# "helm upgrade" is refused if it could stop a pod while another is down.  The release's revision with this
+# number, which the refusal names, is exempt.
+forceRevision: 0
+
 # ---- These count only when the cluster is created. ----
 
 # The name of the objects, by default the release's.  Another name means another cluster, with new volumes.

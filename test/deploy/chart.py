@@ -38,6 +38,15 @@ def rendering():
                            (f"{own},settings.unix_socket_directories=/tmp", "must contain /var/run/postgresql")):
         check(f"helm template refuses {values}",
               reason in refusal_of_helm("template", "db", CHART, f"--set=image=x,{values}"))
+    for schedule, reason in (("60 1 * * 0", "invalid minute"), ("0 1,24 * * 0", "invalid hour"),
+                             ("0 1 0 * *", "invalid day"), ("0 1 * */0 *", "invalid month"),
+                             ("0 1 * * 6-1", "invalid weekday"), ("0 1 * * 1,", "invalid weekday"),
+                             ("0 1 30 2 *", "matches no date"), ("0 1 31 4-6/2 *", "matches no date"),
+                             ("0 1 29 2 *", ""), ("0 1 30 2 1", ""), ("*/20 08,09 31 2/3 *", "")):
+        (WORK / "schedule.json").write_text(json.dumps(
+            {**OWN_SECRETS, "backup": {**BACKUP, "schedule": {"differential": schedule}}}))
+        refusal = refusal_of_helm("template", "db", CHART, f"--values={WORK}/schedule.json")
+        check(f"the schedule {schedule}: {reason or 'valid'}", reason in refusal if reason else not refusal)
     check("with access to the API, a new namespace is no obstacle", refusal_of_helm(
         "install", "db", CHART, "--set=image=x", "--namespace=new", "--create-namespace", "--dry-run=server"), "")
 
@@ -90,6 +99,26 @@ def options():
         f"{PATH}/pods?dryRun=All",
         {"metadata": {"name": "all"}, "spec": {**pod["spec"], "serviceAccountName": "default", "volumes": [
             *pod["spec"]["volumes"], {"name": "data", "emptyDir": {}}]}}), 200)
+
+
+def upgrades():
+    """No container runs in this namespace, so the test reports the pods' readiness."""
+    def refusal(ready, *options):
+        for number in range(3):
+            condition = {"type": "Ready", "status": str(number in ready)}
+            api.call(f"{path}/db-{number}/status", {"status": {"conditions": [condition]}}, "PATCH")
+        return refusal_of_helm("upgrade", "db", CHART, "--namespace=idle", "--reuse-values", *options)
+
+    path = "/api/v1/namespaces/idle/pods"
+    create_namespace("idle")
+    helm("install", "db", CHART, values={"image": "x"}, namespace="idle")
+    wait_until("the pods", lambda: len(api.call(path)["items"]) == 3)
+    check("an upgrade is refused while the first pod is down", "not ready: db-0." in refusal({1, 2}))
+    check("the refusal names the override", "--set forceRevision=2" in refusal({0, 2}))
+    check("which works", refusal({0, 2}, "--set=forceRevision=2"), "")
+    check("but only once", "--set forceRevision=3" in refusal({0, 2}))
+    check("an upgrade that begins with the pods that are down is accepted",
+          [refusal(ready) for ready in ({0, 1, 2}, {0, 1}, set())], [""] * 3)
 
 
 def evict(name):
@@ -179,4 +208,4 @@ def pods():
 
 
 create_namespace(NAMESPACE)
-run_stages(rendering, options, pods)
+run_stages(rendering, options, upgrades, pods)

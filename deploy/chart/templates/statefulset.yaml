@@ -11,7 +11,13 @@
 {{- end }}
 {{- if or (lt (int .Values.replicas) 1) (gt (int .Values.replicas) $most) }}
 {{- fail "a cluster has 1 to 16 replicas" }}
-{{- end -}}
+{{- end }}
+{{- if $backup.enabled }}
+{{- range $kind, $schedule := $backup.schedule }}
+{{- if $schedule }}{{ include "pg-quorum.checkSchedule" (list $kind $schedule) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- include "pg-quorum.checkPods" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
