@@ -2,15 +2,17 @@
 
   1. The server asks for a clone in quorum.status; see src/ipc/status/clone_wait.h.
   2. heal checks the cluster, and that the node has nothing of its own.  If it refuses, it tells the server.
-  3. It writes a plan, and removes the node from the cluster.  The rest is an ordinary join, which must keep
-     the old data until the new node has caught up.
-  4. It runs the command of --after, and deletes the plan.
+  3. It writes a plan, and clones a member beside the old server, which goes on running.  If no member can be
+     cloned, it tells the server, which is still a member and can resync.
+  4. It removes the node from the cluster.  The rest is an ordinary join, which must keep the old data until
+     the new node has caught up.
+  5. It runs the command of --after, and deletes the plan.
 
 The plan has what the old server can no longer be asked, but no stage: each run looks at the data directory
 and at the members.  If they show that an operator has dealt with the node, the plan is discarded.
 
-A server that is a container's main process takes this command with it when it stops.  "run" then does the
-join, after the container has restarted.
+A server that is a container's main process takes this command with it when it stops.  "run" then joins
+with the clone, after the container has restarted.
 """
 
 import argparse
@@ -23,11 +25,13 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Optional
 
+from ..auth import access
 from ..base import account, db, files
 from ..base.db import Connection, Row
 from ..base.errors import Exit, Failure, Refused
 from ..base.report import Report
 from ..data import identifier, old_data, staging
+from ..join_steps.data_steps import Replacement
 from ..join_steps.state import Data
 from ..membership import discovery, other_clusters, voters
 from ..membership import cluster as clusters
@@ -80,6 +84,7 @@ class Plan:
     is_main_process: bool
     archive_mode: str
     last_resync: Optional[float]  # the time of the last automatic resync, which may be this one
+    has_old_member: bool = False  # until just before its removal, nothing needs to be resumed
     removed_id: Optional[str] = None  # the member that heal has removed last
     failures: int = 0  # of runs that had begun a clone, or had ended the container for one
     failed_at: float = 0
@@ -175,20 +180,61 @@ class Rebuild(KeepingJoin):
     def _report_losses(self, members: list[Row]) -> None:
         """There are none."""
 
+    def _hold_log(self) -> None:
+        """Also called while the clone advances.  The plan's time tells the server to go on waiting."""
+        super()._hold_log()
+        if self.has_begun_clone:
+            (self.server.data / PLAN).touch()
+
+    def _replace_data(self, found: Data, members: list[Row], replacement: Replacement) -> None:
+        """The old member stays, with its vote and its means to resync, until the new data is complete."""
+        if not self.plan.has_old_member:
+            super()._replace_data(found, members, replacement)
+            return
+        server, report = self.server, self.report
+        assert replacement.keeps_present
+        if not report.dry_run:
+            self.plan.write(server)
+            (server.data / REFUSAL).unlink(missing_ok=True)
+        if not self.arguments.logical:
+            access.store_password(server, self.login, map(clusters.address_of, members), report)
+            self._prepare_donor()
+        self._announce_deletion(True, replacement.keeps_aside, replacement.is_for_good)
+        try:
+            if self._announce_new_data():
+                self._fill(staging.begin(server.data, self._judged, replacement.elsewhere, keeps_old=True),
+                           replacement.tablespaces, replacement.wal)
+                self._check_own_data(members, has_room=True)
+            if not report.step(f"remove the old node {self.name} from the cluster"):
+                return
+            self._remove_old_node()
+        except (Failure, OSError, KeyboardInterrupt):
+            if staging.old_data_is_in_place(server.data):
+                staging.abandon(server.data)
+            raise
+        staging.complete(server.data)
+
+        # The removal may have waited for a leader, and the server is stopped next.
+        if self._check_own_data(members, has_room=True):
+            staging.keep_for_good(server.data)
+
+    def has_new_data(self) -> bool:
+        return self._has_final_data or staging.is_ready(self.server.data)
+
     def _remove_old_node(self) -> None:
         # The checks have taken a while, in which the node may have recovered or another may have failed.
         if self._has_old_data() and not asks_for_clone(self.server):
             raise NotNow("this node no longer waits for a clone")
         _check_majority(self.cluster.current_members(), self.name)
-        self.plan.removed_id = self.server.identity("node_id")
+        self.plan.has_old_member, self.plan.removed_id = False, self.server.identity("node_id")
         self.plan.write(self.server)
         super()._remove_old_node()
 
     def _stop_old_server(self) -> None:
         if self.server.is_main_process():
-            self.plan.count_failure(self.server)  # unless "run" clones, the next heal is here again
+            self.plan.count_failure(self.server)  # unless "run" joins, the next heal is here again
             account.drop_privileges()  # the pid file is not root's, and may name any process
-            self.report.say('The container restarts, and "run" then clones a member.')
+            self.report.say('The container restarts, and "run" then joins with the clone.')
             self.server.send_signal(signal.SIGINT)
             raise ContainerRestarts
         super()._stop_old_server()
@@ -253,8 +299,12 @@ class Heal:
                 raise Failure(f"{node.label} is behind")
             return bool(node.value("SELECT quorum.is_ready()") and status["applied_index"] >= plan.needed_index)
 
-    def _find_donor(self, plan: Plan) -> Row:
-        members, reasons, lagging = self._members(plan.others, plan.cluster_id), [], []
+    def _find_donors(self, plan: Plan) -> list[Row]:
+        """The best one first."""
+        members = self._members(plan.others, plan.cluster_id)
+        current: list[Row] = []
+        lagging: list[Row] = []  # the join waits for such a donor
+        reasons = []
         _check_majority(members, plan.name)
 
         # A follower bears the load, unless it has any trouble.
@@ -262,14 +312,20 @@ class Heal:
                 bool(each["trouble"]) or "definitions_differ" in (each.get("problems") or []), each["is_leader"])):
             if member["node_name"] != plan.name and member["role"] != "witness" and _is_healthy(member):
                 try:
-                    if self._check_donor(member, plan):
-                        return member
-                    lagging.append(member)
+                    (current if self._check_donor(member, plan) else lagging).append(member)
                 except Failure as failure:
                     reasons.append(str(failure))
-        if lagging:
-            return lagging[0]  # the join waits for it
-        raise NotNow("\n".join(["no member can be cloned", *reasons]))
+        if not current + lagging:
+            raise NotNow("\n".join(["no member can be cloned", *reasons]))
+        return current + lagging
+
+    def _release_log(self, plan: Plan) -> None:
+        """Unless the hold is the one of a resync.  If no member answers, it expires."""
+        for conninfo in plan.others:
+            with contextlib.suppress(Failure), self._reach(conninfo, "a member") as node:
+                node.run("SELECT quorum.release_log(node_name) FROM quorum.log_holds"
+                         " WHERE node_name = %s AND NOT is_member", plan.name)
+                return
 
     # ---- the plan ----
 
@@ -306,12 +362,22 @@ class Heal:
                 needed_index=(clusters.status_of(local)["applied_index"] or 0) + entry_fails,
                 major_version=local.major_version, is_witness=is_witness,
                 is_learner=not (own["is_voter"] or awaits_vote), is_main_process=server.is_main_process(),
-                archive_mode=archive_mode,
+                archive_mode=archive_mode, has_old_member=True,
                 last_resync=time.time() if entry_fails else
                 last_resync.stat().st_mtime if last_resync.exists() else None)
 
-    def _discard_plan(self, reason: str) -> None:
+    def _discard_clone(self) -> None:
+        """What a killed run has left beside the old data.  A complete clone may be that of an operator's join."""
+        data = self.server.data
+        is_ours = not staging.is_ready(data) or "is_healing" in (staging.read_mark(data / staging.READY / "data") or {})
+        if is_ours and staging.old_data_is_in_place(data) and not self.report.dry_run:
+            staging.abandon(data)
+
+    def _discard_plan(self, plan: Plan, reason: str) -> None:
         if self.report.step(f"give up the unfinished rebuild, because {reason}"):
+            self._discard_clone()
+            if plan.has_old_member and self.server.identity("node_id") == plan.node_id:
+                self._release_log(plan)
             (self.server.data / PLAN).unlink()
         if staging.has_data_aside(self.server.data):
             self.report.warn(f'the old data is kept in "{self.server.data / staging.OLD}"')
@@ -331,6 +397,15 @@ class Heal:
 
     # ---- the steps ----
 
+    def _join_through(self, donor: Row, plan: Plan) -> Rebuild:
+        arguments = self.arguments.parse([
+            "join", "--rebuild", f"--name={plan.name}", f"--host={clusters.address_of(asdict(plan))}",
+            f"--via={donor['conninfo']}", f"--set=archive_mode={plan.archive_mode}",
+            *(["--witness"] if plan.is_witness else []), *(["--learner"] if plan.is_learner else []),
+            *(f"--{name}={value}" for name in ("cluster", "pgdata", "bindir", "log", "username")
+              if (value := getattr(self.arguments, name)))])
+        return Rebuild(arguments, self.report, plan)
+
     def _rebuild(self, plan: Plan) -> None:
         if plan.archive_mode != "off" and not self.arguments.after:
             raise Refused("a clone cannot continue this node's WAL archive",
@@ -338,20 +413,26 @@ class Heal:
         if plan.failures >= PROMPT_ATTEMPTS and 0 <= time.time() - plan.failed_at < PAUSE_SECONDS:
             raise Failure(f"{plan.failures} clones have failed, so the next begins an hour after the last",
                           'See the earlier messages. "quorumctl join --rebuild" tries at once.')
-        donor = clusters.retry(lambda: self._find_donor(plan), TIMEOUT_SECONDS)
-        arguments = self.arguments.parse([
-            "join", "--rebuild", f"--name={plan.name}", f"--host={clusters.address_of(asdict(plan))}",
-            f"--via={donor['conninfo']}", f"--set=archive_mode={plan.archive_mode}",
-            *(["--witness"] if plan.is_witness else []), *(["--learner"] if plan.is_learner else []),
-            *(f"--{name}={value}" for name in ("cluster", "pgdata", "bindir", "log", "username")
-              if (value := getattr(self.arguments, name)))])
-        rebuild = Rebuild(arguments, self.report, plan)
-        try:
-            rebuild.run()
-        except (Failure, OSError):
-            if rebuild.has_begun_clone:
-                plan.count_failure(self.server)
-            raise
+        failures: list[Exception] = []
+        has_begun_clone = False
+        for donor in clusters.retry(lambda: self._find_donors(plan), TIMEOUT_SECONDS):
+            if failures and not isinstance(failures[-1], Refused):
+                self.report.warn(f'{failures[-1]}\nNode "{donor["node_name"]}" is tried instead.')
+            rebuild = None
+            try:
+                rebuild = self._join_through(donor, plan)
+                rebuild.run()
+                return
+            except (Failure, OSError) as failure:
+                failures.append(failure)
+                has_begun_clone |= bool(rebuild and rebuild.has_begun_clone)
+                if isinstance(failure, (NotNow, staging.DirectoryChanged)) or rebuild and rebuild.has_new_data():
+                    break  # another donor would not help
+        if plan.has_old_member and (self.server.data / PLAN).exists() and not self.report.dry_run:
+            self._release_log(plan)
+        if has_begun_clone:
+            plan.count_failure(self.server)
+        raise failures[-1]
 
     def _finish(self, plan: Plan) -> None:
         server, report = self.server, self.report
@@ -380,17 +461,17 @@ class Heal:
                           or staging.has_data_aside(data) and staging.is_begun(data))
         if is_being_moved or node_id == plan.node_id or mark.get("is_healing"):
             if not is_being_moved and self._is_overtaken(plan):
-                self._discard_plan("the members have changed")
+                self._discard_plan(plan, "the members have changed")
                 return False
             self._rebuild(plan)
         elif mark:
             self.report.say("Another command has begun to rebuild this node.")
             return True
         elif node_id is None or server.system_identifier() == plan.system_identifier:
-            self._discard_plan("this server has left the cluster, or has joined it again")
+            self._discard_plan(plan, "this server has left the cluster, or has joined it again")
             return False
         elif asks_for_clone(server):
-            self._discard_plan("this node needs another clone")
+            self._discard_plan(plan, "this node needs another clone")
             return False
         elif server.state() != "ready":
             return True
@@ -398,10 +479,20 @@ class Heal:
         return True
 
     def _work(self) -> None:
-        plan = Plan.read(self.server)
-        if plan and self._resume(plan) or not asks_for_clone(self.server):
+        server, earlier = self.server, Plan.read(self.server)
+        if earlier and not earlier.has_old_member:
+            if self._resume(earlier):
+                return
+            earlier = None
+        if not asks_for_clone(server):
+            if earlier and server.state() == "ready":
+                self._discard_plan(earlier, "this node no longer waits for a clone")
             return
+        if earlier:
+            self._discard_clone()
         plan = self._make_plan()
+        if earlier and earlier.node_id == plan.node_id:
+            plan.failures, plan.failed_at = earlier.failures, earlier.failed_at
         self._rebuild(plan)
         self._finish(plan)
 

@@ -1,5 +1,6 @@
 """A new data directory for a joining node: a base backup of the donor, or an empty server."""
 
+import contextlib
 import os
 import pwd
 import re
@@ -101,6 +102,14 @@ def mapping_option(location: str, directory: Path) -> str:
         path.replace("=", "\\=") for path in (location, str(directory)))
 
 
+def _reserve_wal(donor: Connection) -> None:
+    """Until the session ends.  Without a slot to spare, the backup runs unprotected."""
+    with contextlib.suppress(Failure):
+        donor.run("SELECT pg_create_physical_replication_slot('quorumctl_' || pg_backend_pid(), true, true)"
+                  " WHERE (SELECT count(*) FROM pg_replication_slots) + 2"
+                  " <= current_setting('max_replication_slots')::int")
+
+
 def base_backup(server: Server, donor: Connection, target: Path, options: list[str],
                 report: Report, renew_hold: Callable[[], None]) -> None:
     conninfo = {**db.DEFAULTS, **donor.conninfo}
@@ -110,18 +119,25 @@ def base_backup(server: Server, donor: Connection, target: Path, options: list[s
                "--wal-method=stream", "--no-manifest", "--progress", "--no-password",
                "--dbname", db.format_conninfo(conninfo), *options]
     messages = []
-    with account.supervised(command, {**server.environment, "LC_ALL": "C"},
-                            server.lock_descriptor) as process:
-        assert process.stdout is not None
-        for line in process.stdout:
-            if match := PROGRESS.match(line):
-                done, total = int(match[1]), int(match[2])
-                report.progress(f"{done // 1024} of {total // 1024} MB", done / max(total, 1))
-                renew_hold()
-            else:
-                messages.append(line.strip())
-        if process.wait() != 0:
-            raise Failure("\n".join(["the base backup failed", *messages[-5:]]))
+
+    # pg_basebackup creates its slot only after its checkpoint.  In between, another checkpoint, such as that of
+    # a second clone, can remove the first segment.  Once it streams a second segment, its own slot is in force.
+    with donor.another() as reservation:
+        _reserve_wal(reservation)
+        with account.supervised(command, {**server.environment, "LC_ALL": "C"},
+                                server.lock_descriptor) as process:
+            assert process.stdout is not None
+            for line in process.stdout:
+                if match := PROGRESS.match(line):
+                    done, total = int(match[1]), int(match[2])
+                    report.progress(f"{done // 1024} of {total // 1024} MB", done / max(total, 1))
+                    renew_hold()
+                    if len(list(target.glob("pg_wal/" + "[0-9A-F]" * 24 + "*"))) > 1:
+                        reservation.close()
+                else:
+                    messages.append(line.strip())
+            if process.wait() != 0:
+                raise Failure("\n".join(["the base backup failed", *messages[-5:]]))
 
 
 def locale_of(donor: Connection) -> Row:

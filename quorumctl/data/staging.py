@@ -207,6 +207,10 @@ def begin(data: Path, judged: Observation, tablespaces: Iterable[Path], keeps_ol
 
 def abandon(data: Path) -> None:
     """Leaves the old data as it was before begin() kept it."""
+    if is_ready(data):
+        assert old_data_is_in_place(data)
+        (data / READY).rename(data / NEW)  # so that a part of it is never taken for the whole
+        files.sync_directory(data)
     for path in [*unfinished_tablespaces(data), data / NEW, data / KEEP]:
         _delete(path)
         files.sync_directory(data)

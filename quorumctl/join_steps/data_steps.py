@@ -3,7 +3,7 @@
 import contextlib
 import time
 from pathlib import Path
-from typing import Optional
+from typing import NamedTuple, Optional
 
 from ..auth import access
 from ..base.db import Row
@@ -19,6 +19,20 @@ EMPTY_SERVER_BYTES = 64 * 2**20
 # A donor under load is always a little behind, which is not worth a line.
 USUAL_LAG_SECONDS = 3
 DONOR_STALL_SECONDS = 120
+
+
+class Replacement(NamedTuple):
+    """Where the new data is staged, and what becomes of the old."""
+
+    tablespaces: dict[str, Path]
+    wal: Optional[Path]
+    keeps_present: bool
+    keeps_aside: bool
+    is_for_good: bool
+
+    @property
+    def elsewhere(self) -> list[Path]:
+        return [*self.tablespaces.values(), *([self.wal] if self.wal else [])]
 
 
 class DataSteps(Checks):
@@ -137,7 +151,7 @@ class DataSteps(Checks):
         self.server.stop()
 
     def _create_data(self, found: Data, members: list[Row]) -> None:
-        server, report, is_logical = self.server, self.report, self.arguments.logical
+        server, is_logical = self.server, self.arguments.logical
 
         # All that can be checked is checked before anything is deleted.
         self._check_may_replace(found, members)
@@ -163,6 +177,16 @@ class DataSteps(Checks):
             self._report_losses(members)
 
         self._judged.check()
+        self._replace_data(found, members, Replacement(tablespaces, wal, keeps_present, keeps_aside, is_for_good))
+
+    def _announce_new_data(self) -> bool:
+        return self.report.step("create an empty server" if self.arguments.logical else
+                                f"clone {self.cluster.entry_name} with pg_basebackup")
+
+    def _replace_data(self, found: Data, members: list[Row], replacement: Replacement) -> None:
+        """Ends with the new data staged, and the old member removed."""
+        server, report, is_logical = self.server, self.report, self.arguments.logical
+        tablespaces, wal, keeps_present, keeps_aside, is_for_good = replacement
         self._undo.begin()
         slot = self._retire_standby(members)
         if (any(member["node_name"] == self.name for member in members)
@@ -184,13 +208,11 @@ class DataSteps(Checks):
             self._announce_deletion(keeps_present, keeps_aside, is_for_good)
             if not keeps_present:
                 self._undo.mark_irreversible("the data that was in the directory has been deleted")
-        if not report.step("create an empty server" if is_logical else
-                           f"clone {self.cluster.entry_name} with pg_basebackup"):
+        if not self._announce_new_data():
             return
         stopped_at = staging.control_file(server.data)
-        elsewhere = [*tablespaces.values(), *([wal] if wal else [])]
         try:
-            self._fill(staging.begin(server.data, self._judged, elsewhere, keeps_present), tablespaces, wal)
+            self._fill(staging.begin(server.data, self._judged, replacement.elsewhere, keeps_present), tablespaces, wal)
 
             # A service manager may have started the old server again, which changes its control file.
             if keeps_present and staging.control_file(server.data) != stopped_at:

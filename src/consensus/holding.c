@@ -105,8 +105,8 @@ find_or_begin(LogHolds *holds, const char *node_name, uint64 from_index)
 }
 
 /*
- * What a copy that begins now may lack.  It can be taken from any node, so the slowest one counts,
- * and it needs all chunks of the transactions that are being streamed.
+ * What a copy that begins now may lack.  It can be taken from any node that needs no clone itself,
+ * so the slowest one counts, and it needs all chunks of the transactions that are being streamed.
  */
 static uint64
 first_index_for_clone(void)
@@ -118,7 +118,7 @@ first_index_for_clone(void)
 		KnownNode	node;
 
 		if (known_nodes_find(worker.config.members[i].node_id, &node) && known_node_is_fresh(&node) &&
-			node.report.has_applied_index)
+			node.report.has_applied_index && (node.report.problems.kinds & PROBLEM_BIT(PROBLEM_NEEDS_CLONE)) == 0)
 			index = Min(index, node.report.applied_index);
 	}
 	return Max(index + 1, chosen_log_first_held());

@@ -222,7 +222,7 @@ for _ in range(4):  # beyond the 32 MB of log that the others also have in memor
     fill()
 wait_until("the log to be compacted", is_compacted)
 n3.start()
-n3.container.wait_for_output('The container restarts, and "run" then clones a member')
+n3.container.wait_for_output('The container restarts, and "run" then joins with the clone')
 wait_until("heal to end the container", lambda: n3.container.process.poll() is not None)
 check("with a clean shutdown", n3.end(), 0)
 n3.start()  # as its restart policy would

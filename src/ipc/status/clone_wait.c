@@ -9,6 +9,8 @@
  */
 #include "postgres.h"
 
+#include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/catalog/database_state.h"
@@ -21,6 +23,7 @@
 #include "ipc/status/node_problems.h"
 
 #define REFUSAL_PATH QUORUM_DIRECTORY "/clone_refusal"
+#define PLAN_PATH "pgsql_tmp_heal"	/* quorumctl touches it while its clone advances */
 
 /* quorumctl/commands/heal.py knows the second text. */
 static const char *const cause_texts[] = {
@@ -48,9 +51,12 @@ static const char *
 find_obstacle(void)
 {
 	StringInfoData refusal;
+	struct stat plan;
 
 	if (file_read(REFUSAL_PATH, RESYNC_TEXT_BYTES, &refusal))
 		return refusal.data;
+	if (stat(PLAN_PATH, &plan) == 0 && labs((long) (time(NULL) - plan.st_mtime)) < quorum_clone_timeout_s)
+		return NULL;
 	if (quorum_clone_timeout_s != 0 && ms_since(waiting_since_us) >= quorum_clone_timeout_s * INT64CONST(1000))
 		return "\"quorumctl heal\" has not run within quorum.clone_timeout";
 	return NULL;

@@ -65,6 +65,13 @@ sub interrupt { my ($step, @options) = @_; return Lifecycle::interrupt($n3, [ He
 sub locally { my ($sql, @database) = @_; return $n3->run_or_die($n3->psql($LOCAL, @database), '-c', $sql); }
 sub identifier { return $n3->sql('SELECT system_identifier FROM pg_control_system()'); }
 
+# A killed run may be stopping it.
+sub restart_old_server
+{
+	return QuorumCluster::wait_until('the old server',
+		sub { $n3->run(qw(pg_ctl -s -w restart -D), $n3->{data}, '-l', $n3->{log})->{status} == 0 });
+}
+
 sub is_back
 {
 	my ($when, @data_nodes) = @_;
@@ -126,7 +133,7 @@ sub refusals
 		refuses(qr/no room to keep the old data/, 'the old data must be kept');
 		unlink($ballast);
 	}
-	$n3->ctl_is([ Healing::command($n3, '--dry-run') ], 0, qr/would remove the old node n3.*would clone n2/s,
+	$n3->ctl_is([ Healing::command($n3, '--dry-run') ], 0, qr/would clone n2.*would remove the old node n3/s,
 		'a dry run shows the steps, and that a follower is the donor');
 	is(identifier() . ' ' . $n1->voters, "$identifier n1 n2 n3", 'none of this has changed the node');
 
@@ -146,11 +153,13 @@ sub kills
 	Healing::wait_for_status($n3, $WAITING);
 	my $identifier = identifier();
 
-	interrupt($_, @after) foreach qr/^remove the old node/m, qr/^keep the log/m, qr/^stop the server/m, qr/^clone/m;
+	interrupt($_, @after) foreach qr/^keep the log/m, qr/^clone/m;
+	is($n1->voters, 'n1 n2 n3', 'the node is a member until its clone is complete');
+	interrupt($_, @after) foreach qr/^remove the old node/m, qr/^stop the server/m;
 	refuses(qr/cannot continue this node's WAL archive/, 'a node that archives needs --after');
 
 	# After a reboot the old server runs, and may be used.
-	$n3->start;
+	restart_old_server();
 	locally('CREATE TABLE mine ()');
 	Lifecycle::stop($n3);
 	refuses(qr/only this node has table public\.mine/, 'a resumed run examines the old data again', @after);
@@ -206,6 +215,23 @@ sub fallbacks
 	return Healing::configure($n3, 'quorum.clone_timeout' => undef);
 }
 
+sub failing_donors
+{
+	my @unreadable = map { "$_->{data}/unreadable" } $n1, $n2;
+	my $identifier = identifier();
+	outlast_retention();
+	Healing::wait_for_status($n3, $WAITING);
+	append_to_file($_, '') foreach @unreadable;
+	chmod(0, @unreadable) == 2 or die "chmod: $!\n";
+	$n3->ctl_is([ Healing::command($n3) ], 1, qr/\A(?!.*remove the old).*^clone n2.*^clone n1/ms, 'no donor can be cloned');
+	QuorumCluster::wait_until('the resync', sub { Healing::answer($n3, 'SELECT quorum.is_ready()') eq 't' }, 120);
+	Healing::wait_for_status($n3, qr/^$/);
+	like(Healing::until_done($n3), qr/\Agive up .* no longer waits/, 'so the node has resynced');
+	is(identifier(), $identifier, 'in its own files');
+	is_back('after all donors have failed');
+	return unlink(@unreadable);
+}
+
 sub quarantine
 {
 	wait_for_cluster();
@@ -227,20 +253,26 @@ sub container
 {
 	return unless $has_small_disks;
 	lose_state($n3);
-	interrupt(qr/^keep the log/m);
+	interrupt(qr/^stop the server/m);
+	restart_old_server();
+	rename("$n3->{data}/quorumctl.ready", "$n3->{data}/clone") or die "no clone is staged: $!\n";
 	my $ballast = SmallDisk::fill_directory("$n3->{home}/disk");
 	truncate($ballast, (-s $ballast) - 30 * 2**20) or die "$ballast: $!\n";
-	QuorumCluster::wait_until('the old server', sub { $n3->run(qw(pg_ctl -s -w restart -D), $n3->{data}, '-l', $n3->{log})->{status} == 0 });
 	my $identifier = identifier();
 	Lifecycle::stop($n3);
 	my @run = ('run', $n3->as_node, '--peers', join(',', map { $_->address } @machines), '-d', 'app', '--tls', $Machine::tls,
 		'--log', $n3->{log}, '--set', 'listen_addresses=127.0.0.1');
 	like(Lifecycle::kill_at($n3, \@run, qr/Trying again|^delete the data/m), qr/no room to keep the old data.*Trying again/s,
-		'run waits if the room for the old data has gone');
+		'without the clone, run waits if the room for the old data has gone');
 	is(identifier(), $identifier, 'and keeps that data');
 	unlink($ballast);
+	rename("$n3->{data}/clone", "$n3->{data}/quorumctl.ready") or die "clone: $!\n";
+	like(Lifecycle::kill_at($n3, \@run, qr/Trying again|^clone|ready to accept/m), qr/n3 is a voter.*^run the server/ms,
+		'run joins with the clone of heal');
+	QuorumCluster::wait_until('the new server',
+		sub { $n3->run(qw(pg_ctl -s -w start -D), $n3->{data}, '-l', $n3->{log})->{status} == 0 });
 	Healing::until_done($n3);
-	return is_back('once there is room');
+	return is_back('after run has taken over');
 }
 
 sub fail_entry
@@ -292,8 +324,8 @@ sub operator
 
 	lose_state($n3);
 	my $identifier = identifier();
-	interrupt(qr/^keep the log/m);
-	QuorumCluster::wait_until('the old server', sub { $n3->run(qw(pg_ctl -s -w restart -D), $n3->{data}, '-l', $n3->{log})->{status} == 0 });
+	interrupt(qr/^stop the server/m);
+	restart_old_server();
 	$n3->sql('SELECT quorum.leave_cluster(force => true)');
 	$n3->ctl_is([ Healing::command($n3) ], 0, qr/\Agive up the unfinished rebuild/, 'a server that has left is not rebuilt');
 	is(identifier(), $identifier, 'and keeps its data');
@@ -328,7 +360,7 @@ sub witness
 	return $consumer->kill_kill;
 }
 
-my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks quarantine container failing_entry damaged_journal operator witness');
+my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks failing_donors quarantine container failing_entry damaged_journal operator witness');
 main->can($_)->() foreach @parts;
 $writes->stop;
 

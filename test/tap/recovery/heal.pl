@@ -52,7 +52,14 @@ QuorumCluster::wait_until('the node to ask for a clone',
 QuorumCluster::wait_until('the leader to hear of that', sub {
 	$writer->sql(q{SELECT node_name FROM quorum.problems WHERE problem = 'needs_clone'}) eq $away->name });
 
-like(heal(), qr/\A(?!failed).*^clone .* is a voter\.$/ms, 'heal rebuilds it');
+# A file that the server cannot read makes its base backups fail.
+my $unreadable = $other->data_dir . '/unreadable';
+append_to_file($unreadable, '');
+chmod(0, $unreadable) or die "$unreadable: $!\n";
+my ($first, $second) = map { $_->name } $other, $writer;
+like(heal(), qr/\A(?!failed).*^clone $first .*^clone $second .*^remove the old node.* is a voter\.$/ms,
+	'heal tries the second donor, and removes the member only when it has a clone');
+unlink($unreadable);
 isnt($away->sql($identifier), $old_identifier, 'it has new files');
 $cluster->wait_applied;
 is($away->sql('SELECT count(*) FROM events'), 16 * 320, 'and the rows that it had missed');
