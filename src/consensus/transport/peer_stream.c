@@ -44,6 +44,7 @@
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "replication/walsender_private.h"
 #include "storage/dsm.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -639,6 +640,16 @@ quorum_peer_stream(PG_FUNCTION_ARGS)
 	handshake_read(fcinfo, &stream.said);
 	handshake_check(&stream.said);
 	set_session_limits(&stream);
+
+#if PG_VERSION_NUM < 160000
+	/* Each WAL flush wakes every walsender that has published its latch.  This one sends no WAL. */
+	if (MyWalSnd != NULL)
+	{
+		SpinLockAcquire(&MyWalSnd->mutex);
+		MyWalSnd->latch = NULL;
+		SpinLockRelease(&MyWalSnd->mutex);
+	}
+#endif
 
 	stream.is_encrypted = MyBEEntry->st_ssl || MyBEEntry->st_gss;
 
