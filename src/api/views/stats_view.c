@@ -15,6 +15,7 @@
 #include "api/views/stats_view.h"
 #include "api/views/view_row.h"
 #include "base/node/shmem.h"
+#include "ipc/reads/read_round.h"
 #include "ipc/status/known_nodes.h"
 #include "transaction/remote/node_check.h"
 
@@ -32,6 +33,7 @@ typedef struct StatsAtReset
 {
 	uint64		counters[QUORUM_COUNTERS];
 	uint64		status[STATUS_COUNTERS];
+	uint64		linearizable_reads;
 	TimestampTz time;			/* of the reset, or of the server's start */
 } StatsAtReset;
 
@@ -81,6 +83,7 @@ put_counters(RowBuilder *row)
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	QuorumCounters *counters = &QuorumShmem->counters;
 	uint64		committed = counted(&counters->transactions_committed);
+	uint64		reads_at_reset = at_reset->linearizable_reads;
 	uint64		of_worker[STATUS_COUNTERS];
 
 	shmem_get_status(status);
@@ -99,7 +102,7 @@ put_counters(RowBuilder *row)
 	put_uint64(row, counted(&counters->rows_applied));
 	put_uint64(row, counted(&counters->apply_transactions));
 	put_uint64(row, counted(&counters->blockers_aborted));
-	put_uint64(row, counted(&counters->linearizable_reads));
+	put_uint64(row, read_round_total_reads() - reads_at_reset);
 	put_uint64(row, counted(&counters->read_rounds));
 	put_uint64(row, of_worker[0]);
 	put_uint64(row, of_worker[1]);
@@ -226,6 +229,7 @@ quorum_reset_stats(PG_FUNCTION_ARGS)
 	for (size_t i = 0; i < QUORUM_COUNTERS; i++)
 		at_reset->counters[i] = pg_atomic_read_u64(&counters[i]);
 	list_status_counters(&QuorumShmem->status, at_reset->status);
+	at_reset->linearizable_reads = read_round_total_reads();
 	at_reset->time = GetCurrentTimestamp();
 	LWLockRelease(QuorumShmem->lock);
 	known_nodes_reset_stats();

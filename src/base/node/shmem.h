@@ -117,8 +117,7 @@ typedef struct QuorumCounters
 	pg_atomic_uint64 apply_transactions;
 	pg_atomic_uint64 blockers_aborted;			/* local transactions aborted because they stood in the apply worker's way */
 	pg_atomic_uint64 payload_bytes_proposed;
-	pg_atomic_uint64 linearizable_reads;		/* statements that waited for a read index, and got it */
-	pg_atomic_uint64 read_rounds;				/* that the consensus worker began for them */
+	pg_atomic_uint64 read_rounds;				/* that the consensus worker began for linearizable reads */
 	pg_atomic_uint64 reads_waited;				/* linearizable reads that had to ask for a round */
 } QuorumCounters;
 

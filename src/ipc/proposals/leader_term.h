@@ -49,6 +49,7 @@
 /*
  * A client session in the cluster's database, indexed by backend number.  The backend sets the
  * first three fields and the consensus worker the last; leader_term_end_session() clears the first two.
+ * Each slot has its own cache line, because local transactions write to it too.
  */
 typedef struct TermSession
 {
@@ -58,7 +59,7 @@ typedef struct TermSession
 
 	/* Terminate this PID after its pre-commit wait, whichever node is then the primary. */
 	pg_atomic_uint32 outdated_pid;
-} TermSession;
+} pg_attribute_aligned(PG_CACHE_LINE_SIZE) TermSession;
 
 typedef struct LeaderTerm
 {

@@ -77,8 +77,8 @@ typedef struct ProposalQueue
 	Size		payload_memory; /* sum of what the slots may take */
 	uint64		next_sequence;
 
-	/* order of commits */
-	bool		turn_initialised;
+	/* The order of commits.  Every read looks at it, so it shares no cache line with the mutex. */
+	bool		turn_initialised pg_attribute_aligned(PG_CACHE_LINE_SIZE);
 	bool		turn_suspended;
 	int			commit_window;	/* so far behind applied_index an entry may be committed */
 	int			order_holders;	/* readers between turn_hold_order() and turn_release_order() */

@@ -36,7 +36,8 @@ typedef struct Reader
 	Latch	   *latch;
 	int			next;			/* in the list of its state: ASKED or APPLYING */
 	int			previous;
-} Reader;
+	pg_atomic_uint64 reads;		/* by all backends that have had this slot; needs no mutex */
+} pg_attribute_aligned(PG_CACHE_LINE_SIZE) Reader;
 
 typedef struct ReaderList
 {
@@ -95,6 +96,8 @@ initialize_shared(void)
 	pg_atomic_init_u32(&rounds->gathers_entries, 0);
 	pg_atomic_init_u64(&rounds->catalog_changes, 0);
 	pg_atomic_init_u64(&rounds->all_catalog_changes, 0);
+	for (int i = 0; i <= MaxBackends; i++)
+		pg_atomic_init_u64(&rounds->readers[i].reads, 0);
 }
 
 const SharedArea read_round_area = {
@@ -252,6 +255,26 @@ read_round_has_reader(int backend_id)
 		*(volatile ReaderState *) &rounds->readers[backend_id].state : READER_IDLE;
 
 	return state == READER_ASKED || state == READER_APPLYING;
+}
+
+/* Each backend counts in a cache line of its own, so that concurrent reads do not contend. */
+pg_attribute_hot void
+read_round_count_read(void)
+{
+	pg_atomic_uint64 *reads = &rounds->readers[MyBackendId].reads;
+
+	Assert(MyBackendId > NOBODY && MyBackendId <= MaxBackends);
+	pg_atomic_write_u64(reads, pg_atomic_read_u64(reads) + 1);
+}
+
+uint64
+read_round_total_reads(void)
+{
+	uint64		total = 0;
+
+	for (int i = 0; i <= MaxBackends; i++)
+		total += pg_atomic_read_u64(&rounds->readers[i].reads);
+	return total;
 }
 
 uint64

@@ -55,6 +55,10 @@ extern ReaderState read_round_poll(uint64 *index);
 /* A hint, for any process: is that backend waiting to read?  See invariant 3. */
 extern bool read_round_has_reader(int backend_id);
 
+/* Counts a linearizable read of this backend; returns those of all backends since the server's start. */
+extern void read_round_count_read(void);
+extern uint64 read_round_total_reads(void);
+
 /* Since when this node has had no quorum, in ms; 0 if it has one. */
 extern uint64 read_round_ms_without_quorum(void);
 

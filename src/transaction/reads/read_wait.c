@@ -78,7 +78,7 @@ index_under_lease(ReadExtent extent, uint64 *index)
 pg_attribute_hot static void
 begin_read(void)
 {
-	pg_atomic_fetch_add_u64(&QuorumShmem->counters.linearizable_reads, 1);
+	read_round_count_read();
 	own_database_check_name();
 	read_wait_before_snapshot();
 }
