@@ -2,7 +2,7 @@
  * named_objects.c
  *	  Finds objects of all kinds by name; see the header.
  *
- * Each catalog is read once for all names, through its index on the name.
+ * Each catalog is read once for all names, through its index on the name unless a sequential scan is cheaper.
  *
  * Process: client backends.  Locks: ACCESS SHARE on the catalogs, during each scan.
  */
@@ -34,6 +34,7 @@
 #include "catalog/pg_ts_parser.h"
 #include "catalog/pg_ts_template.h"
 #include "catalog/pg_type.h"
+#include "storage/bufmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -119,32 +120,55 @@ object_of_row(Relation catalog, HeapTuple row)
 	return object;
 }
 
+static bool
+is_listed(const List *names, const char *name)
+{
+	ListCell   *cell;
+
+	foreach(cell, names)
+		if (name[0] == *(char *) lfirst(cell) && strcmp(name, lfirst(cell)) == 0)
+			return true;
+	return false;
+}
+
 /*
  * WHERE name = ANY (names) AND schema = ANY (schemas).  Only an index scan understands such keys.  It
- * searches once for each pair of values, so for most catalogs it is faster to check the schema afterwards.
+ * searches once for each pair of values, so unless a name can be in many schemas, it is faster to check
+ * the schema afterwards.
  */
 static List *
-scan_catalog(const NamedCatalog *named, Datum names, Datum schema_array, const List *schemas, Snapshot snapshot)
+scan_catalog(const NamedCatalog *named, const List *names, Datum name_array, const List *schemas, Datum schema_array,
+			 bool has_many_schemas, Snapshot snapshot)
 {
 	Relation	catalog = table_open(named->relid, AccessShareLock);
-	Relation	index = index_open(named->name_index, AccessShareLock);
+	AttrNumber	name_column = get_object_attnum_name(named->relid);
 	AttrNumber	schema_column = get_object_attnum_namespace(named->relid);
+	bool		is_sequential;
 	ScanKeyData keys[2];
 	SysScanDesc scan;
 	HeapTuple	row;
 	List	   *objects = NIL;
 
-	ScanKeyEntryInitialize(&keys[0], SK_SEARCHARRAY, get_object_attnum_name(named->relid),
-						   BTEqualStrategyNumber, NAMEOID, C_COLLATION_OID, F_NAMEEQ, names);
+	/*
+	 * The indexes of operator classes and families begin with the access method, so each name costs a scan
+	 * of the whole index.  Most other catalogs have at most one page, which is cheaper to read than an index.
+	 */
+	is_sequential = named->relid == OperatorClassRelationId || named->relid == OperatorFamilyRelationId ?
+		list_length(names) > 2 : RelationGetNumberOfBlocks(catalog) <= 1;
+
+	ScanKeyEntryInitialize(&keys[0], SK_SEARCHARRAY, name_column,
+						   BTEqualStrategyNumber, NAMEOID, C_COLLATION_OID, F_NAMEEQ, name_array);
 	ScanKeyEntryInitialize(&keys[1], SK_SEARCHARRAY, schema_column,
 						   BTEqualStrategyNumber, OIDOID, InvalidOid, F_OIDEQ, schema_array);
-	scan = systable_beginscan_ordered(catalog, index, snapshot, named->has_many_namesakes ? 2 : 1, keys);
-	while (HeapTupleIsValid(row = systable_getnext_ordered(scan, ForwardScanDirection)))
-		if (schema_column == InvalidAttrNumber ||
-			list_member_oid(schemas, DatumGetObjectId(value_of(catalog, row, schema_column))))
+	scan = is_sequential ? systable_beginscan(catalog, InvalidOid, false, snapshot, 0, NULL) :
+		systable_beginscan_ordered(catalog, index_open(named->name_index, AccessShareLock), snapshot,
+								   named->has_many_namesakes && has_many_schemas ? 2 : 1, keys);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+		if ((!is_sequential || is_listed(names, NameStr(*DatumGetName(value_of(catalog, row, name_column))))) &&
+			(schema_column == InvalidAttrNumber ||
+			 list_member_oid(schemas, DatumGetObjectId(value_of(catalog, row, schema_column)))))
 			objects = lappend(objects, object_of_row(catalog, row));
-	systable_endscan_ordered(scan);
-	index_close(index, AccessShareLock);
+	systable_endscan(scan);		/* closes the index too */
 	table_close(catalog, AccessShareLock);
 	return objects;
 }
@@ -153,11 +177,14 @@ List *
 named_objects_find(Oid catalog, const List *names, const List *schemas, Snapshot snapshot)
 {
 	Datum	   *values = palloc(Max(list_length(names), list_length(schemas)) * sizeof(Datum));
+	Relation	namespaces = table_open(NamespaceRelationId, AccessShareLock);
+	bool		has_many_schemas = RelationGetNumberOfBlocks(namespaces) > 1;
 	ArrayType  *name_array;
 	ArrayType  *schema_array;
 	List	   *objects = NIL;
 	ListCell   *cell;
 
+	table_close(namespaces, AccessShareLock);
 	foreach(cell, names)
 		values[foreach_current_index(cell)] = DirectFunctionCall1(namein, CStringGetDatum(lfirst(cell)));
 	name_array = construct_array(values, list_length(names), NAMEOID, NAMEDATALEN, false, TYPALIGN_CHAR);
@@ -167,7 +194,7 @@ named_objects_find(Oid catalog, const List *names, const List *schemas, Snapshot
 
 	for (int i = 0; i < lengthof(named_catalogs); i++)
 		if (!OidIsValid(catalog) || catalog == named_catalogs[i].relid)
-			objects = list_concat(objects, scan_catalog(&named_catalogs[i], PointerGetDatum(name_array),
-														PointerGetDatum(schema_array), schemas, snapshot));
+			objects = list_concat(objects, scan_catalog(&named_catalogs[i], names, PointerGetDatum(name_array),
+														schemas, PointerGetDatum(schema_array), has_many_schemas, snapshot));
 	return objects;
 }

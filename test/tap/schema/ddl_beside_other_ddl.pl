@@ -214,6 +214,9 @@ foreach my $waiter ($rewrite, 'DROP TABLE IF EXISTS bill, missing')
 	is(wait_behind($migration, $waiter, $other), '00000 I', "commits after it has waited for the table to be replaced: $waiter");
 }
 
+# Catalogs are searched in another way once pg_namespace has several pages.
+refused('a hidden table among many schemas', join('', map { "CREATE SCHEMA many_$_;" } 1 .. 100), $rewrite, $shadow);
+
 $cluster->assert_same_databases;
 $_->{database} = 'app' foreach $cluster->nodes;
 SameDatabase::assert_same_schemas('at the end', $cluster->nodes);

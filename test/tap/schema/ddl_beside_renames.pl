@@ -52,6 +52,12 @@ $migration->query(q{BEGIN; GRANT crew TO a; COMMENT ON ROLE a IS 'bystander'; AL
 $leader->sql('ALTER ROLE bystander RENAME TO other; ALTER SCHEMA green RENAME TO red');
 is($migration->query('COMMIT'), '00000 I', 'its own renames, and those of other objects, do not count');
 
+$leader->sql('CREATE OPERATOR FAMILY blue.kin USING btree');
+$migration->query(q{BEGIN; SET LOCAL search_path = red, blue; COMMENT ON OPERATOR FAMILY kin USING btree IS 'x'});
+$leader->sql('CREATE OPERATOR FAMILY red.kin USING btree');
+is($migration->query('COMMIT'), '40001 I', 'an operator family is hidden on the search path');
+like($migration->{error}{D}, qr/^Another transaction added a new operator family/, 'the origin notices it');
+
 my $long = 'x' x 70;
 is(scalar(() = $leader->query("CREATE TABLE $long ()")->{stderr} =~ /will be truncated/g), 1, 'no notice is repeated');
 
