@@ -277,3 +277,17 @@ COMMENT ON COLUMN quorum.removed_key.horizon IS 'all older transactions had ende
 COMMENT ON COLUMN quorum.removed_key.failures IS 'how often the action has failed';
 COMMENT ON COLUMN quorum.removed_key.old_key IS 'NULL: the table is only to be searched for orphans';
 COMMENT ON COLUMN quorum.removed_key.new_key IS 'NULL: the row was deleted';
+
+/*
+ * Lets quorum.receive() skip delayed messages in the index.  The rebuild blocks apply, which aborts this
+ * script after quorum.lock_grace_period.  So a large table keeps its index, which the library also serves.
+ */
+DO $$
+BEGIN
+	IF pg_catalog.pg_relation_size('quorum.message') <= 64 * 1024 * 1024 THEN
+		DROP INDEX IF EXISTS quorum.message_ready;
+		CREATE INDEX message_ready ON quorum.message (queue, priority DESC, sent) INCLUDE (not_before)
+			WHERE state = 'ready';
+	END IF;
+END
+$$;

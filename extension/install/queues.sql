@@ -19,7 +19,8 @@ CREATE TABLE quorum.message
 	body         jsonb,
 	PRIMARY KEY (queue, id)
 );
-CREATE INDEX message_ready ON quorum.message (queue, priority DESC, sent) WHERE state = 'ready';
+CREATE INDEX message_ready ON quorum.message (queue, priority DESC, sent) INCLUDE (not_before)
+	WHERE state = 'ready';
 CREATE INDEX message_taken ON quorum.message (queue) WHERE state = 'taken';
 CREATE INDEX message_done ON quorum.message (renewed) WHERE state = 'done';
 CREATE INDEX message_dead ON quorum.message (renewed) WHERE state = 'dead';

@@ -16,9 +16,12 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/itup.h"
+#include "access/relscan.h"
 #include "access/table.h"
 #include "common/hashfn.h"
 #include "common/pg_prng.h"
+#include "executor/tuptable.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
@@ -50,6 +53,7 @@ PG_FUNCTION_INFO_V1(quorum_extend);
 #define MAX_OF_OTHERS 32
 #define CONTENTION_MS 5000
 #define TAKING_CLASS 0x5156		/* in a message's lock tag; see locks.c */
+#define INDEX_NOT_BEFORE 4		/* included column of message_ready; an older extension lacks it */
 
 #define VALUE(message, column) ((message)->values[(column) - 1])
 #define IS_NULL(message, column) ((message)->nulls[(column) - 1])
@@ -203,6 +207,24 @@ is_of_share(const Picking *picking, const Message *message)
 		(int) (hash_of_text(VALUE(message, MESSAGE_ID), 1) % picking->shares) == picking->share;
 }
 
+/* The next row in index order.  Messages that the index shows to be delayed are not fetched. */
+static HeapTuple
+next_row(SysScanDesc scan)
+{
+	TimestampTz now = GetCurrentTimestamp();
+
+	while (index_getnext_tid(scan->iscan, ForwardScanDirection) != NULL)
+	{
+		bool		is_null = true;
+		Datum		not_before = !scan->iscan->xs_want_itup ? 0 :
+			index_getattr(scan->iscan->xs_itup, INDEX_NOT_BEFORE, scan->iscan->xs_itupdesc, &is_null);
+
+		if ((is_null || DatumGetTimestampTz(not_before) <= now) && index_fetch_heap(scan->iscan, scan->slot))
+			return ExecFetchSlotHeapTuple(scan->slot, false, NULL);
+	}
+	return NULL;
+}
+
 static void
 visit(Picking *picking, const char *index_name,
 	  bool (*is_wanted) (const Picking *picking, HeapTuple row),
@@ -216,8 +238,11 @@ visit(Picking *picking, const char *index_name,
 
 	ScanKeyInit(&key, MESSAGE_QUEUE, BTEqualStrategyNumber, F_TEXTEQ, CStringGetTextDatum(picking->queue));
 	scan = systable_beginscan_ordered(picking->entry->relation, index, picking->entry->snapshot, 1, &key);
-	while (!is_full(picking) && list_length(picking->of_others) < MAX_OF_OTHERS &&
-		   HeapTupleIsValid(row = systable_getnext_ordered(scan, ForwardScanDirection)))
+
+	/* A B-tree returns its entries only if that is asked for before a rescan. */
+	scan->iscan->xs_want_itup = IndexRelationGetNumberOfAttributes(index) == INDEX_NOT_BEFORE;
+	index_rescan(scan->iscan, NULL, 1, NULL, 0);
+	while (!is_full(picking) && list_length(picking->of_others) < MAX_OF_OTHERS && HeapTupleIsValid(row = next_row(scan)))
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (!autonomous_is_own_change(row) && is_wanted(picking, row))

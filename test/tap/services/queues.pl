@@ -58,6 +58,19 @@ $n1->sql(q{SELECT quorum.send('later', '1', delay => '1 s')});
 is($n1->sql(q{SELECT count(*) FROM quorum.receive('later')}), 0, 'a delayed message waits');
 QuorumCluster::wait_until('its time', sub { $n2->sql(q{SELECT count(*) FROM quorum.receive('later')}) == 1 }, 10);
 ok(1, 'until its time has come');
+$n1->sql(q{SELECT count(quorum.send('backlog', '0', delay => '1 day')) FROM generate_series(1, 1000)});
+$n1->sql(<<'SQL');
+SELECT quorum.send('backlog', '0', id => id, delay => delay::interval)
+FROM (VALUES ('a', '-1 s'), ('b', NULL), ('c', '-1 h')) AS v(id, delay)
+SQL
+{
+	my $fetched = q{SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_all_tables WHERE relid = 'quorum.message'::regclass};
+	$session->run('BEGIN');
+	my $before = $session->run($fetched);
+	is($session->run(q{SELECT string_agg(id, ' ') FROM quorum.receive('backlog', 5)}), 'a b c', 'due messages keep their order');
+	cmp_ok($session->run($fetched) - $before, '<', 100, 'delayed messages are not fetched');
+	$session->run('COMMIT');
+}
 
 # ---- in one transaction
 {
