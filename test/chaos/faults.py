@@ -45,6 +45,9 @@ _ADD_BALLAST = """
          (SELECT string_agg(chr(65 + i / 26) || chr(97 + i % 26), '') noise FROM generate_series(0, 675) i) prefix
     ON CONFLICT (id) DO UPDATE SET v = excluded.v || random()"""
 
+# Of 4 MB each.  A leader has the last 32 MB of the log in memory, and sends those even after compaction.
+_BALLASTS_BEYOND_MEMORY = 10
+
 _SMALL_WRITE = "INSERT INTO ballast (id, v) VALUES (0, '') ON CONFLICT (id) DO UPDATE SET v = random()"
 
 _LOCAL_READ = "SET quorum.read_consistency = 'local';"
@@ -232,15 +235,17 @@ def outlast_retention(nemesis, node):
         return [(other.attempt(query, 5) or [(None,)])[0][0] or 0 for other in others]
 
     def is_log_removed():
+        nonlocal ballasts
         if leader := cluster.leader():
-            leader.attempt(_ADD_BALLAST, 20, cluster.database)
-        return min(ask_others('SELECT first_held_index FROM quorum.stats')) > needed_index
+            ballasts += leader.attempt(_ADD_BALLAST, 20, cluster.database) is not None
+        return (ballasts >= _BALLASTS_BEYOND_MEMORY
+                and min(ask_others('SELECT first_held_index FROM quorum.stats')) > needed_index)
 
     cluster.may_copy.add(node)
     node.kill()
     configure({name: f"'{value}'" for name, value in _SHORT_RETENTION.items()})
     Release(nemesis.episode, nemesis.rng.random()).run()
-    needed_index = max(ask_others('SELECT chosen_index FROM quorum.status'))
+    needed_index, ballasts = max(ask_others('SELECT chosen_index FROM quorum.status')), 0
     has_outlasted = bool(wait_for(is_log_removed, 30))
     nemesis.journal.counts['absences beyond the retention'] += has_outlasted
     configure(dict.fromkeys(_SHORT_RETENTION, 'DEFAULT'))
@@ -255,7 +260,7 @@ def outlast_retention(nemesis, node):
 
 def _heal(nemesis, node):
     """Calls quorumctl heal as a timer would.  While other faults make it refuse, the node tries a logical copy."""
-    errors = []
+    errors, old_identifier = [], node.system_identifier()
 
     def is_back():
         errors.append(node.quorumctl('heal'))
@@ -266,10 +271,11 @@ def _heal(nemesis, node):
                 and node.attempt('ALTER SYSTEM RESET quorum.resync_by_clone') is not None
                 and node.attempt('SELECT pg_reload_conf()'))
 
-    if nemesis.insist(is_back):
-        node.restart_recording()
-    else:
-        nemesis.journal.report('hang', 'a node does not heal', errors[-3:], fatal=True)
+    if not nemesis.insist(is_back):
+        return nemesis.journal.report('hang', 'a node does not heal', errors[-3:], fatal=True)
+    is_clone = node.system_identifier() != old_identifier
+    nemesis.journal.counts['heals by a clone' if is_clone else 'heals without a clone'] += 1
+    node.restart_recording()
 
 
 @fault(changes_members=True, fits=lambda layout: layout.setup == 'marked')

@@ -127,6 +127,10 @@ class Server:
             self.journal.trace(f'quorumctl {command} on {self.name}: {line}')
         return f'exit code {done.returncode}: {done.stdout}' if done.returncode else None
 
+    def system_identifier(self):
+        """quorumctl gives each clone a new one."""
+        return (self.data / 'global' / 'pg_control').read_bytes()[:8]
+
     def restart_recording(self):
         if self.undo_log:
             if not self.shut_down():
