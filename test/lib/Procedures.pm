@@ -31,6 +31,7 @@ use Lifecycle;
 use Machine;
 use OperatedCluster;
 use PostgreSQL::Test::Utils;
+use Service;
 use Test::More;
 
 my $GUEST_RULE = 'host shop guest 127.0.0.0/8 scram-sha-256';
@@ -41,6 +42,7 @@ my %procedures = (
 	'restart' => { run => \&restart, lines => 2 },
 	'restart-all' => { run => \&restart_all },
 	'crash' => { run => \&crash, lines => 1 },
+	'late-mount' => { run => \&mount_late },
 	'setting' => { run => \&change_setting, lines => 4, needs_data => 1 },
 	'limit' => { run => \&change_limit, lines => 4, needs_data => 1 },
 	'rule' => { run => \&change_login_rule, needs_data => 1 },
@@ -51,6 +53,7 @@ my %procedures = (
 	'replace' => { run => \&replace, lines => 12 },
 	'rebuild' => { run => \&rebuild, lines => 12 },
 	'heal' => { run => \&heal, lines => 12 },
+	'failing-donor' => { run => \&heal_despite_donor, lines => 12, needs_data => 1 },
 	'resync' => { run => \&resync, lines => 1, needs_data => 1 },
 	'rejoin' => { run => \&rejoin, lines => 8, needs_data => 1 },
 	'leave' => { run => \&leave_and_return, lines => 10 },
@@ -107,6 +110,32 @@ sub crash
 	$machine->kill9;
 	$cluster->wait_for_write;
 	return restart($cluster, $machine);
+}
+
+sub _system_identifier { my ($machine) = @_; return $machine->sql('SELECT system_identifier FROM pg_control_system()'); }
+
+# All machines reboot.  On this one, a service with "quorumctl run" starts before the disk is mounted.
+sub mount_late
+{
+	my ($cluster, $machine) = @_;
+	my ($identifier, $disk) = (_system_identifier($machine), "$machine->{home}/disk");
+	Lifecycle::stop($_) foreach $cluster->machines;
+	$machine->run_or_die('mv', '-T', $machine->{data}, $disk);
+	Service::spawn($machine, 'run', $machine->as_node, '-d', 'app', '--set', 'listen_addresses=127.0.0.1',
+		'--peers', join(',', map { $_->address } $machine, $cluster->others($machine)));
+	Service::says($machine, qr/^waiting for its peers/m, 'run waits with an empty directory');
+
+	# As with a mount, the path leads to another directory afterwards.
+	$machine->run_or_die('mv', '-T', $disk, $machine->{data});
+	$_->start foreach $cluster->others($machine);
+	Service::says($machine, qr/^run the server/m, 'run starts the server');
+	$cluster->check('under quorumctl run');
+	is(_system_identifier($machine), $identifier, 'run has kept the data on the disk');
+
+	# The other steps start the server with pg_ctl.
+	Healing::configure($machine, 'quorumctl.declared_settings' => undef);
+	Service::halt('INT', $machine);
+	return $machine->start;
 }
 
 # ---- settings and login rules
@@ -276,7 +305,7 @@ sub resync
 }
 
 # A data node is away for longer than the log is kept.  That needs no clone on a witness, whose disk is rolled back.
-sub heal
+sub _await_request_for_clone
 {
 	my ($cluster, $machine) = @_;
 	_switch_away_from($cluster, $machine);
@@ -291,10 +320,45 @@ sub heal
 		Healing::outlast_retention($machine, $leader, grep { $_ != $leader } $cluster->others($machine));
 	}
 	Healing::wait_for_status($machine, qr/^waiting for a clone$/);
-	$cluster->check_passed_over($machine, 'while it waits for a clone');
+	return $cluster->check_passed_over($machine, 'while it waits for a clone');
+}
+
+sub heal
+{
+	my ($cluster, $machine) = @_;
+	_await_request_for_clone($cluster, $machine);
 	$cluster->ctl($machine, ['heal']);
 
 	# No timer calls heal in the other steps.
+	return Healing::configure($machine, 'quorum.resync_by_clone' => undef);
+}
+
+# The donor that heal prefers has a file that its server cannot read.  Beside a witness it is the only donor.
+sub heal_despite_donor
+{
+	my ($cluster, $machine) = @_;
+	my $identifier = _system_identifier($machine);
+	_await_request_for_clone($cluster, $machine);
+	my $leader = $cluster->leader;
+	my ($follower) = grep { $_ != $machine && $_ != $leader } $cluster->data_nodes;
+	my $unreadable = ($follower // $leader)->{data} . '/postgresql.auto.conf.bak';
+	append_to_file($unreadable, '');
+	chmod(0, $unreadable) or die "$unreadable: $!\n";
+	if ($follower)
+	{
+		$cluster->ctl($machine, ['heal']);
+		isnt(_system_identifier($machine), $identifier, 'heal has cloned the other donor');
+	}
+	else
+	{
+		$cluster->ctl($machine, ['heal'], 1);
+		OperatedCluster::await('the resync',
+			sub { grep { $_ ne 't' } OperatedCluster::answer($machine, 'SELECT quorum.is_ready()') });
+		Healing::wait_for_status($machine, qr/^$/);
+		Healing::until_done($machine);
+		is(_system_identifier($machine), $identifier, 'without a donor to clone, the node has resynced');
+	}
+	unlink($unreadable);
 	return Healing::configure($machine, 'quorum.resync_by_clone' => undef);
 }
 

@@ -27,7 +27,7 @@ use Test::More import => ['pass'];
 
 our @EXPORT_OK = qw(command launch halt output says probe wait_ready writer cluster_id);
 
-my (@nodes, $peers);
+my (@nodes, $peers, %spawned);
 
 sub machines
 {
@@ -48,14 +48,18 @@ sub command
 			'quorum.election_timeout=3s'), @{ $node->{options} // [] }, @options);
 }
 
-sub launch
+sub launch { my ($node, @options) = @_; return spawn($node, command($node, @options)); }
+
+# For any Machine, with the whole command line of quorumctl.
+sub spawn
 {
-	my ($node, @options) = @_;
+	my ($node, @arguments) = @_;
+	$spawned{$node} = $node;
 	append_to_file($node->{log}, '');
 	$node->{offset} = -s $node->{log};
 	return if $node->{pid} = fork() // die "fork: $!";
 	%ENV = $node->environment;
-	open(STDOUT, '>>', $node->{log}) && open(STDERR, '>&', \*STDOUT) && exec($Machine::tool, command($node, @options));
+	open(STDOUT, '>>', $node->{log}) && open(STDERR, '>&', \*STDOUT) && exec($Machine::tool, @arguments);
 	POSIX::_exit(1);
 }
 
@@ -68,7 +72,7 @@ sub halt
 	return;
 }
 
-END { local $?; halt('INT', @nodes); }
+END { local $?; halt('INT', values %spawned); }
 
 sub output { my ($node) = @_; return slurp_file($node->{log}, $node->{offset}); }
 
