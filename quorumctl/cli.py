@@ -162,6 +162,7 @@ def create_parser() -> argparse.ArgumentParser:
 
     sub = command(heal.heal, "rebuild this node if it waits for a clone; run it every minute", True)
     sub.set_defaults(parse=parser.parse_args)
+    flag(sub, "--force", "rebuild it in any case; what only this node has is named, and left in its old files")
     sub.add_argument("--after", metavar="COMMAND",
                      help="a shell command that renews the backups after a rebuild; required if the node archives")
 

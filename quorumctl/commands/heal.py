@@ -1,6 +1,7 @@
 """heal: "join --rebuild" for a node that waits for a clone.  A timer runs it, so each run resumes the last.
 
-  1. The server asks for a clone in quorum.status; see src/ipc/status/clone_wait.h.
+  1. The server asks for a clone in quorum.status; see src/ipc/status/clone_wait.h.  --force and --dry-run
+     need no such request.
   2. heal checks the cluster, and that the node has nothing of its own.  If it refuses, it tells the server.
   3. It writes a plan, and clones a member beside the old server, which goes on running.  If no member can be
      cloned, it tells the server, which is still a member and can resync.
@@ -21,7 +22,7 @@ import json
 import os
 import signal
 import time
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Optional
 
@@ -51,10 +52,13 @@ FAILING_ENTRY = "a log entry keeps failing"
 
 TIMEOUT_SECONDS = 10
 
+TABLESPACES = "SELECT spcname, pg_tablespace_location(oid) FROM pg_tablespace WHERE pg_tablespace_location(oid) ^@ '/'"
+
 # Each clone loads the donor, so one that keeps failing is repeated only now and then.
 PROMPT_ATTEMPTS, PAUSE_SECONDS = 3, 3600
 
 BY_HAND = 'To DELETE this server\'s data all the same, use "quorumctl join --rebuild".'
+NO_MAJORITY = 'Start a majority of the voters. If that is lost for good, only "quorumctl recover" helps.'
 IN_CONTAINER = "To DELETE this server's data all the same, stop the container and empty its volume."
 
 
@@ -84,6 +88,8 @@ class Plan:
     is_main_process: bool
     archive_mode: str
     last_resync: Optional[float]  # the time of the last automatic resync, which may be this one
+    tablespaces: dict[str, str] = field(default_factory=dict)  # the location of each on this machine
+    is_forced: bool = False
     has_old_member: bool = False  # until just before its removal, nothing needs to be resumed
     removed_id: Optional[str] = None  # the member that heal has removed last
     failures: int = 0  # of runs that had begun a clone, or had ended the container for one
@@ -137,6 +143,13 @@ class KeepingJoin(Join):
     def _has_old_data(self) -> bool:
         return self.server.identity("node_id") == self.plan.node_id
 
+    def _list_own_data(self, members: list[Row]) -> list[str]:
+        """By the rule for automatic rebuilds, which heal has applied before it ended the container."""
+        if not self._is_former_node():
+            return super()._list_own_data(members)
+        with self.server.connect(self.login.database) as local:
+            return old_data.only_here(self.server, local)
+
     def _plan_space(self, members: list[Row], tablespaces: dict[str, Path],
                     wal: Optional[Path]) -> tuple[bool, bool]:
         keeps_present, keeps_aside = super()._plan_space(members, tablespaces, wal)
@@ -149,7 +162,17 @@ class KeepingJoin(Join):
 class Rebuild(KeepingJoin):
     """A join that deletes nothing unexamined, and records its first irreversible step."""
 
-    has_begun_clone = False
+    def __init__(self, arguments: argparse.Namespace, report: Report, plan: Plan) -> None:
+        super().__init__(arguments, report, plan)
+        self.has_begun_clone = False
+        self._warnings: set[str] = set()
+        self.mapping = {theirs: ours for name, theirs in self.donor.run(TABLESPACES)
+                        if (ours := plan.tablespaces.get(name))}
+
+    def _warn_once(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self.report.warn(text)
 
     def _classify(self, members: list[Row]) -> Data:
         found = super()._classify(members)
@@ -170,12 +193,25 @@ class Rebuild(KeepingJoin):
             if not self.report.step("start the old server, to examine its data"):
                 return False
             server.start()
-        with _connect(server) as local:
-            if found := old_data.only_here(server, local):
-                raise old_data.refusal(found, "Save it and drop it. To DELETE it, use "
-                                       f'"quorumctl join --rebuild {old_data.OPTION}".')
-            identifier.check_unused(server, local)
+        try:
+            self._examine_old_data()
+        except Failure as failure:
+            # After the restart of a container, "run" would not replace such data.
+            if not self.plan.is_forced or self.plan.is_main_process:
+                raise
+            self._warn_once(f"the rebuild is forced, although {failure}")
+            return True
         return False
+
+    def _examine_old_data(self) -> None:
+        is_cloned_here = not (self.plan.is_witness or self.plan.is_main_process)
+        with _connect(self.server) as local:
+            if found := old_data.only_here(self.server, local, cloned_from=self.cluster if is_cloned_here else None):
+                raise old_data.refusal(found, "Save it and drop it. " + (
+                    IN_CONTAINER if self.plan.is_main_process else "To rebuild the node without it, use --force."))
+            identifier.check_unused(self.server, local)
+            for slot, in local.run("SELECT object FROM quorum.unreplicated_objects WHERE kind = 'replication slot'"):
+                self._warn_once(f'the rebuilt node will not have replication slot "{slot}"')
 
     def _report_losses(self, members: list[Row]) -> None:
         """There are none."""
@@ -223,7 +259,7 @@ class Rebuild(KeepingJoin):
 
     def _remove_old_node(self) -> None:
         # The checks have taken a while, in which the node may have recovered or another may have failed.
-        if self._has_old_data() and not asks_for_clone(self.server):
+        if self._has_old_data() and not self.plan.is_forced and not asks_for_clone(self.server):
             raise NotNow("this node no longer waits for a clone")
         _check_majority(self.cluster.current_members(), self.name)
         self.plan.has_old_member, self.plan.removed_id = False, self.server.identity("node_id")
@@ -257,7 +293,7 @@ def _check_majority(members: list[Row], name: str) -> None:
     voting = [member for member in members if member["is_voter"]]
     healthy = [member for member in voting if member["node_name"] != name and _is_healthy(member)]
     if len(healthy) < voters.majority(len(voting)):
-        raise NotNow(f"only {len(healthy)} of the {len(voting)} voters are healthy", 'See "quorumctl status".')
+        raise NotNow(f"only {len(healthy)} of the {len(voting)} voters are healthy", NO_MAJORITY)
 
 
 class Heal:
@@ -281,7 +317,7 @@ class Heal:
                 with contextlib.suppress(Failure), self._reach(conninfo, "a member") as node:
                     if clusters.status_of(node)["has_quorum"] and other_clusters.cluster_id(node) in (None, cluster_id):
                         return Cluster(node, self.credentials).current_members()
-            raise NotNow("no other member answers and has a quorum", "Start a majority of the voters.")
+            raise NotNow("no other member answers and has a quorum", NO_MAJORITY)
 
         return clusters.retry(attempt, TIMEOUT_SECONDS)
 
@@ -341,6 +377,8 @@ class Heal:
             own = next((member for member in members if member["node_name"] == name), None)
             if own is None:
                 raise Refused(f'node "{name}" has been removed from the cluster', BY_HAND)
+            if own["is_leader"] and self.arguments.force:
+                raise Refused(f'node "{name}" is the leader', 'Run "quorumctl switchover" first.')
 
             # A copy of a member's disk that runs elsewhere is refused too, and must not take its place.
             started = "SELECT extract(epoch FROM pg_postmaster_start_time())"
@@ -362,7 +400,8 @@ class Heal:
                 needed_index=(clusters.status_of(local)["applied_index"] or 0) + entry_fails,
                 major_version=local.major_version, is_witness=is_witness,
                 is_learner=not (own["is_voter"] or awaits_vote), is_main_process=server.is_main_process(),
-                archive_mode=archive_mode, has_old_member=True,
+                archive_mode=archive_mode, is_forced=self.arguments.force, has_old_member=True,
+                tablespaces={space: location for space, location in local.run(TABLESPACES)},
                 last_resync=time.time() if entry_fails else
                 last_resync.stat().st_mtime if last_resync.exists() else None)
 
@@ -410,9 +449,10 @@ class Heal:
         if plan.archive_mode != "off" and not self.arguments.after:
             raise Refused("a clone cannot continue this node's WAL archive",
                           "Name the command that renews the backups with --after.")
-        if plan.failures >= PROMPT_ATTEMPTS and 0 <= time.time() - plan.failed_at < PAUSE_SECONDS:
+        if (plan.failures >= PROMPT_ATTEMPTS and 0 <= time.time() - plan.failed_at < PAUSE_SECONDS
+                and not self.arguments.force):
             raise Failure(f"{plan.failures} clones have failed, so the next begins an hour after the last",
-                          'See the earlier messages. "quorumctl join --rebuild" tries at once.')
+                          "See the earlier messages. --force tries at once.")
         failures: list[Exception] = []
         has_begun_clone = False
         for donor in clusters.retry(lambda: self._find_donors(plan), TIMEOUT_SECONDS):
@@ -427,12 +467,15 @@ class Heal:
                 failures.append(failure)
                 has_begun_clone |= bool(rebuild and rebuild.has_begun_clone)
                 if isinstance(failure, (NotNow, staging.DirectoryChanged)) or rebuild and rebuild.has_new_data():
+                    del failures[:-1]
                     break  # another donor would not help
         if plan.has_old_member and (self.server.data / PLAN).exists() and not self.report.dry_run:
             self._release_log(plan)
         if has_begun_clone:
             plan.count_failure(self.server)
-        raise failures[-1]
+
+        # A refusal is best explained for the donor that would have been chosen.
+        raise failures[0] if isinstance(failures[-1], Refused) else failures[-1]
 
     def _finish(self, plan: Plan) -> None:
         server, report = self.server, self.report
@@ -478,13 +521,25 @@ class Heal:
         self._finish(plan)
         return True
 
+    def _is_wanted(self) -> bool:
+        """A dry run judges any running node, so that the operator learns of an obstacle in time."""
+        server = self.server
+        is_running_node = server.state() == "ready" and server.node_name is not None
+        if self.arguments.force and not is_running_node:
+            raise Refused("this server is not a running node, so its name and address are not known",
+                          'Start it, or use "quorumctl join --rebuild".')
+        return self.arguments.force or self.report.dry_run and is_running_node or asks_for_clone(server)
+
     def _work(self) -> None:
         server, earlier = self.server, Plan.read(self.server)
         if earlier and not earlier.has_old_member:
+            if self.arguments.force and not self.report.dry_run:
+                earlier.is_forced = True
+                earlier.write(server)
             if self._resume(earlier):
                 return
             earlier = None
-        if not asks_for_clone(server):
+        if not self._is_wanted():
             if earlier and server.state() == "ready":
                 self._discard_plan(earlier, "this node no longer waits for a clone")
             return
@@ -500,13 +555,17 @@ class Heal:
         server, report = self.server, self.report
 
         # Most runs end here, without the lock, which would get in the way of an operator's commands.
-        if not (server.data / PLAN).exists() and not asks_for_clone(server):
-            report.result["needs_clone"] = False
-            return Exit.OK
-        report.result["needs_clone"] = True
+        report.result["needs_clone"] = (server.data / PLAN).exists() or asks_for_clone(server)
+        if not report.result["needs_clone"]:
+            if not (report.dry_run or self.arguments.force) or not self._is_wanted():
+                return Exit.OK
+            if not self.arguments.force:
+                report.say("This node needs no clone now. If it did:")
         try:
             server.lock()
         except Refused as refusal:
+            if self.arguments.force:
+                raise
             report.say(f"Nothing is done, because {refusal}.")
             return Exit.OK
         try:

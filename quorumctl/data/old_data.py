@@ -24,13 +24,17 @@ UNREPLICATED = ("SELECT kind || ' ' || object || ' (' || reason || ')'"
 
 # The same, without what a join creates again.  A failover empties unlogged tables anyway, but in
 # multi-primary mode their rows are local data.  An operator who asks for a rebuild has decided against a
-# quarantined table, and about the place of each tablespace.
+# quarantined table, and about the place of each tablespace.  An automatic one spares the roles and tablespaces
+# that it knows the clone to have, and physical slots, whose standbys cannot follow a clone anyway.
 IRREPLACEABLE = """
     SELECT kind || ' ' || object || ' (' || reason || ')' FROM quorum.unreplicated_objects AS u
     WHERE CASE WHEN reason = 'unlogged' THEN %s AND pg_relation_size(objid) > 0
+               WHEN kind IN ('role', 'tablespace') AND objid = ANY (%s::oid[]) THEN false
                WHEN kind = 'role' THEN objid NOT IN (SELECT member FROM pg_auth_members
                                                      WHERE roleid = 'quorum_peer'::regrole)
-               WHEN rows_only THEN %s OR pg_relation_size(objid) > 0
+               WHEN rows_only THEN pg_relation_size(objid) > 0
+               WHEN kind = 'replication slot' THEN NOT %s OR object NOT IN (
+                   SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical')
                WHEN kind = 'tablespace' THEN %s
                WHEN (kind, object) = ('schema', 'public') THEN (%s OR reason = 'declared local') AND EXISTS (
                    SELECT FROM pg_depend WHERE (refclassid, refobjid) = ('pg_namespace'::regclass, u.objid))
@@ -91,10 +95,19 @@ def lineage(local: Connection) -> tuple[int, ...]:
     raise Failure("this node does not know which cluster its data is from")
 
 
-def _in_open_database(local: Connection, keeps_unlogged_rows: bool, is_automatic: bool) -> list[str]:
+def _in_clone_of(donor: Connection, local: Connection) -> list[int]:
+    """The OIDs of the donor's tablespaces here, and of the local roles that a join has copied and disabled."""
+    tablespaces = [name for name, in donor.run("SELECT spcname FROM pg_tablespace")]
+    roles = set(donor.run("SELECT oid, rolname FROM pg_roles"))
+    return [oid for oid, name in local.run("SELECT oid, spcname FROM pg_tablespace") if name in tablespaces] + [
+        role[0] for role in local.run("SELECT oid, rolname FROM pg_roles WHERE NOT rolcanlogin") if role in roles]
+
+
+def _in_open_database(local: Connection, keeps_unlogged_rows: bool, in_clone: list[int],
+                      is_automatic: bool) -> list[str]:
     if not clusters.has_extension(local):  # the node has stopped just after it created this database
         return ["tables"] if local.value(other_databases.OWN_TABLES) else []
-    return [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows, *[is_automatic] * 4)]
+    return [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows, in_clone, *[is_automatic] * 4)]
 
 
 def _in_closed_database(local: Connection, oid: int) -> list[str]:
@@ -103,17 +116,21 @@ def _in_closed_database(local: Connection, oid: int) -> list[str]:
     return [line for line, in local.run("SELECT quorum.local_data(%s)", oid) if line]
 
 
-def only_here(server: Server, local: Connection, requested_in: Optional[clusters.Cluster] = None) -> list[str]:
+def only_here(server: Server, local: Connection, requested_in: Optional[clusters.Cluster] = None,
+              cloned_from: Optional[clusters.Cluster] = None) -> list[str]:
     """What a clone would not bring back to this member.
 
     The cluster is given if an operator has asked for the rebuild.  An automatic one is also stopped by
-    what is merely doubtful, and never replaces an independent server.
+    what is merely doubtful, and never replaces an independent server.  It has fewer doubts if it gives the
+    cluster whose entry node it is going to clone.
     """
     is_automatic, state = requested_in is None, clusters.capture_state(local)
     is_independent = independent.is_independent(local)
 
     # Independent servers may well have unrelated databases with the same name and OID.
-    copies = other_databases.frozen_copies(local, requested_in) if requested_in and not is_independent else set()
+    cluster = requested_in or cloned_from
+    copies = other_databases.frozen_copies(local, cluster) if cluster and not is_independent else set()
+    in_clone = _in_clone_of(cloned_from.entry, local) if cloned_from else []
     found = [f"database {name}" for name in other_databases.names(server, local, local.database, are_to_be_deleted=True)
              if name not in copies]
     if state == "off" and not is_automatic:
@@ -121,13 +138,13 @@ def only_here(server: Server, local: Connection, requested_in: Optional[clusters
     elif is_independent or is_automatic and state != "complete" and not clusters.is_witness(local):
         found.append(f"the parts of database {local.database} that are not replicated")
     keeps_unlogged_rows = local.value("SELECT writes FROM quorum.write_mode") != "leader"
-    in_home = _in_open_database(local, keeps_unlogged_rows, is_automatic)
+    in_home = _in_open_database(local, keeps_unlogged_rows, in_clone, is_automatic)
     are_open = local.databases("datallowconn")
     for name, oid in local.databases(f"datname <> current_database() AND {clusters.HAS_CLUSTERS_LABEL}"
                                      " AND datconnlimit <> -2").items():
         if name in are_open:
             with server.connect(name, "SQL_ASCII") as other:
-                lines = _in_open_database(other, keeps_unlogged_rows, is_automatic)
+                lines = _in_open_database(other, keeps_unlogged_rows, in_clone, is_automatic)
         else:
             lines = _in_closed_database(local, oid)
 

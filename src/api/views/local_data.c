@@ -27,10 +27,14 @@ raise_first_local_object(void)
 
 	worker_begin_transaction();
 
-	/* Several databases are replicated only in single-primary mode, where a failover empties unlogged tables too. */
+	/*
+	 * Several databases are replicated only in single-primary mode, where a failover empties unlogged tables
+	 * too.  The caller sees the objects of the whole server in its own database.
+	 */
 	object = internal_query_value(
 		"SELECT kind || ' ' || object FROM quorum.unreplicated_objects"
-		" WHERE kind <> 'database' AND reason <> 'unlogged'"
+		" WHERE kind NOT IN ('database', 'role', 'tablespace', 'replication slot') AND reason <> 'unlogged'"
+		" AND CASE WHEN rows_only THEN pg_catalog.pg_relation_size(objid) > 0 ELSE true END"
 		" UNION ALL SELECT 'a quarantined table' FROM quorum.table_health WHERE quarantined_index IS NOT NULL",
 		0, NULL, NULL);
 	if (object != NULL)

@@ -152,8 +152,9 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_LOST_STATE] = {
 		"lost_state", "has lost durable state, and is refused as a member",
-		"A restart does not help. Rebuild that node with \"quorumctl heal\" or \"quorumctl join --rebuild\". "
-		"If it has data of its own, call quorum.rejoin_cluster() there instead.",
+		"A restart does not help. Rebuild that node with \"quorumctl heal --force\". "
+		"If it has data of its own, call quorum.rejoin_cluster() there instead. "
+		"If the other voters can no longer form a majority, only \"quorumctl recover\" helps.",
 		.hands_over = true
 	},
 	[PROBLEM_NEEDS_CLONE] = {

@@ -232,6 +232,31 @@ sub failing_donors
 	return unlink(@unreadable);
 }
 
+sub forced
+{
+	wait_for_cluster();
+	my $identifier = identifier();
+	foreach my $machine ($n2, $n3)
+	{
+		$machine->run_or_die('mkdir', "$machine->{home}/space");
+		$machine->run_or_die($machine->psql($LOCAL), '-c', "CREATE TABLESPACE space LOCATION '$machine->{home}/space'");
+	}
+	$n3->ctl_is([ Healing::command($n3, '--dry-run') ], 0, qr/would clone n2/, 'a tablespace that the donor has is no obstacle');
+	locally('CREATE TABLE mine AS SELECT 42');
+	refuses(qr/only this node has table public\.mine [^,]*$/m, 'a dry run tells of a refusal in time', '--dry-run');
+	$n1->ctl_is([ Healing::command($n1, '--force') ], 3, qr/is the leader/, 'the leader is not rebuilt');
+	$n3->ctl_is([ Healing::command($n3, '--force') ], 0, qr/forced, although only this node has table public\.mine/,
+		'--force names what is lost');
+	isnt(identifier(), $identifier, 'and rebuilds a healthy node');
+	is($n3->sql(q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'space'}), "$n3->{home}/space",
+		'whose tablespace keeps its place');
+	my @kept = map { glob("$_/pgsql_tmp_old_data_*") } $n3->{data}, "$n3->{home}/space";
+	is(scalar(@kept), 2, 'the old files are kept');
+	$n3->run_or_die('rm', '-r', @kept);
+	$_->run_or_die($_->psql($LOCAL), '-c', 'DROP TABLESPACE space') foreach $n2, $n3;
+	return is_back('after a forced rebuild');
+}
+
 sub quarantine
 {
 	wait_for_cluster();
@@ -360,7 +385,7 @@ sub witness
 	return $consumer->kill_kill;
 }
 
-my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks failing_donors quarantine container failing_entry damaged_journal operator witness');
+my @parts = split(' ', $ENV{PARTS} || 'refusals kills fallbacks failing_donors forced quarantine container failing_entry damaged_journal operator witness');
 main->can($_)->() foreach @parts;
 $writes->stop;
 

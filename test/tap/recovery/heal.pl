@@ -22,7 +22,8 @@ my ($away, $other) = $cluster->followers;
 
 sub heal
 {
-	my @command = ('quorumctl/quorumctl', 'heal', '-D', $away->data_dir, '--log', $away->logfile);
+	my @options = @_;
+	my @command = ('quorumctl/quorumctl', 'heal', '-D', $away->data_dir, '--log', $away->logfile, @options);
 	my $output;
 	my $has_succeeded = IPC::Run::run(\@command, '<', '/dev/null', '>&', \$output);
 	$away->_update_pid(-1);
@@ -30,8 +31,13 @@ sub heal
 }
 
 $writer->sql('GRANT quorum_admin TO quorum_link; CREATE TABLE events (n int); CREATE TABLE ballast (v text)');
-my $left_at = $cluster->wait_applied;
+$cluster->wait_applied;
 is(heal(), '', 'heal has nothing to do on a healthy node');
+$writer->sql(q{CREATE TABLE job_runs (id int); SELECT quorum.keep_rows_local('job_runs')});
+$away->sql(q{SELECT pg_create_physical_replication_slot('backups')});
+my $left_at = $cluster->wait_applied;
+like(heal('--dry-run'), qr/\AThis node needs no clone.*slot "backups".*^would clone/ms,
+	'a dry run judges it, and accepts a physical slot and an empty table with local rows');
 $away->stop;
 
 # The latest 4096 entries also stay in memory.
