@@ -7,7 +7,8 @@
  * A planned end of the server.  In a fast shutdown the postmaster sends SIGTERM to all backends and to this worker at the same moment, lets
  * nobody in, and waits until all are gone.  Client sessions end at once, so nothing new is proposed; what was proposed is chosen as ever.  The backends
  * of the streams from the other nodes stay until this worker has gone, for a bounded time (peer_stream.c), so that answers come in; and
- * it goes when another leader is heard.  In a smart shutdown the streams are the last to leave, and ask for the hand-over before they do.
+ * it goes when another leader is heard.  In a smart shutdown the streams are the last to leave, and ask for the hand-over before they do;
+ * if sessions keep it waiting, the leader switches over because it admits no client (self_check.c).
  *
  * Locks: none.
  */

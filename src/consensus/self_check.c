@@ -4,7 +4,8 @@
  *
  * A commit probe (commit_watch.c) would pass in both cases, since it extends no table and needs no
  * login.  Both problems make a leader switch over, so each must be seen directly and several times in
- * a row.  A tablespace is only reported: it may be one database's quota, and the others can go on.
+ * a row, unless it is a shutdown.  A tablespace is only reported: it may be one database's quota,
+ * and the others can go on.
  * Rounds are counted instead of time: a server that was suspended as a whole has seen nothing.
  *
  * Process: the compactor, which runs on witnesses too and takes no heavyweight lock.  Locks: none.
@@ -12,7 +13,6 @@
 #include "postgres.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -25,6 +25,7 @@
 #include "utils/varlena.h"
 
 #include "base/node/shmem.h"
+#include "base/util/postmaster_state.h"
 #include "base/util/wait.h"
 #include "consensus/self_check.h"
 #include "consensus/wal_probe.h"
@@ -41,6 +42,7 @@
 
 #define KNOCK_ROUNDS 5			/* between two connections to the postmaster */
 #define SILENT_ROUNDS 12
+#define FAILED_FORKS 2
 
 typedef struct SelfCheck
 {
@@ -206,22 +208,29 @@ knock(bool *queue_is_full)
 	return sock;
 }
 
-/* Only silence counts.  Any other failure, such as a deleted socket file, says nothing of TCP. */
+/*
+ * A knock fails if no process takes it.  Any other failure, such as a deleted socket file, says nothing
+ * of TCP.
+ */
 static void
 check_postmaster(void)
 {
 	static pgsocket sock = PGINVALID_SOCKET;
 	static int	rounds_to_knock = KNOCK_ROUNDS;
 	static int	silent_rounds = 0;
+	static int	failed_forks = 0;
 	bool		is_silent = false;
 
 	if (sock != PGINVALID_SOCKET)
 	{
-		struct pollfd answer = {.fd = sock, .events = POLLIN};
+		char		byte;
+		ssize_t		received = recv(sock, &byte, 1, 0);
 
-		is_silent = poll(&answer, 1, 0) <= 0;
+		is_silent = received < 0 && errno == EAGAIN;
 		if (!is_silent)
 		{
+			/* The only message that can come is the postmaster's, that it could not fork. */
+			failed_forks = received > 0 ? Min(failed_forks + 1, FAILED_FORKS) : 0;
 			closesocket(sock);
 			sock = PGINVALID_SOCKET;
 		}
@@ -232,8 +241,14 @@ check_postmaster(void)
 		rounds_to_knock = is_silent ? 0 : KNOCK_ROUNDS - 1;
 	}
 	silent_rounds = is_silent ? Min(silent_rounds + 1, SILENT_ROUNDS) : 0;
-	if (silent_rounds == SILENT_ROUNDS)
+
+	/* A smart shutdown lasts as long as the last session, and a pool may never close that. */
+	if (server_is_stopping())
+		node_problem_set(PROBLEM_ADMITS_NO_CLIENT, "the server is shutting down");
+	else if (silent_rounds == SILENT_ROUNDS)
 		node_problem_set(PROBLEM_ADMITS_NO_CLIENT, "the postmaster does not accept connections");
+	else if (failed_forks == FAILED_FORKS || QuorumShmem->logins_are_broken)
+		node_problem_set(PROBLEM_ADMITS_NO_CLIENT, "the server cannot start a session");
 	else
 		node_problem_clear(PROBLEM_ADMITS_NO_CLIENT);
 }

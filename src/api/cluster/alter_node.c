@@ -88,7 +88,7 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 					 errmsg("conninfo is already used by node \"%s\"", status->members[i].node_name),
 					 errhint("Give the host and port at which node \"%s\" itself is reached.", member->node_name)));
 	trial = link_try_with_retries(conninfo, member->node_name);
-	if (trial.result == LOGIN_FAILS)
+	if (trial.result == LOGIN_FAILS || trial.result == LOGIN_BROKEN)
 		name = name_at(conninfo, "the server at the new address", &instance_id);
 	if (trial.result == LOGIN_NO_ANSWER)
 		ereport(NOTICE,

@@ -167,6 +167,7 @@ typedef struct QuorumShared
 	int			apply_pid;
 	int			apply_waits_for_pid;	/* maintenance that keeps an entry from being applied; 0: none.  Lock watcher writes, apply worker clears */
 	int			apply_blocked_by;	/* the same, whatever that process is at, once it has lasted a moment */
+	bool		logins_are_broken;	/* trial logins to this node get LOGIN_BROKEN; check worker writes */
 
 	pg_atomic_uint64 chosen_index;	/* readable in the chosen log up to here; consensus worker writes */
 	pg_atomic_uint64 first_held_index;	/* entries below it have been dropped from the log; 0: not known yet.  Consensus worker writes */

@@ -28,7 +28,7 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_ADMITS_NO_CLIENT] = {
 		"admits_no_client", "admits no client",
-		"Find out why the postmaster of that node hangs, or restart its server.",
+		"Find out why the postmaster of that node hangs or refuses clients, or restart its server.",
 		.hands_over = true
 	},
 	[PROBLEM_CANNOT_RELINK] = {

@@ -5,6 +5,7 @@
  * Once a minute, and after each reload of the configuration, this node logs in to every other
  * member.  While one of them fails to log in here, it also logs in to itself.  Otherwise a node that
  * refuses the others would be the only one without a problem, and be preferred as the leader.
+ * If its own server is at fault, the node also reports that it admits no client (consensus/self_check.c).
  *
  * Process: check worker.  Must never report a member that is merely down, or wait for one.
  * Locks: none.
@@ -90,9 +91,9 @@ try_until_job(const MemberState *member, LinkTrial *trial)
 	PG_END_TRY();
 }
 
-/* Returns why a new link to the member would fail, or NULL. */
+/* Returns why a new link to the member would fail, or NULL.  Sets *is_broken if this server is at fault. */
 static char *
-relink_failure(const MemberState *member)
+relink_failure(const MemberState *member, bool *is_broken)
 {
 	bool		is_linked = member->link.state == LINK_UP;
 	LinkTrial	trial;
@@ -102,7 +103,8 @@ relink_failure(const MemberState *member)
 		!(is_linked && is_running(member)))
 		return NULL;
 	try_until_job(member, &trial);
-	if (trial.result == LOGIN_FAILS ||
+	*is_broken = trial.result == LOGIN_BROKEN && member->node_id == shmem_node_id();
+	if (trial.result == LOGIN_FAILS || trial.result == LOGIN_BROKEN ||
 		(trial.result == LOGIN_NO_ANSWER && is_linked && is_running(member)))
 		return psprintf(DETAIL_PREFIX "%s", member->node_name, short_reason(trial.why_not));
 	return NULL;
@@ -117,6 +119,7 @@ link_problems_look(void)
 	NodeStatus *status;
 	const MemberState *self;
 	char	   *failure = NULL;
+	bool		is_broken = false;
 
 	if (!deadline_has_passed(due) && reloaded_at == PgReloadTime && tried_self == tries_self)
 		return;
@@ -129,14 +132,14 @@ link_problems_look(void)
 	if (self == NULL || status->member_count == 1 || pg_atomic_read_u32(&QuorumShmem->removed) != 0)
 	{
 		node_problem_clear(PROBLEM_CANNOT_RELINK);
-		failed_before = false;
+		QuorumShmem->logins_are_broken = failed_before = false;
 		return;
 	}
 
 	for (int i = 0; i < status->member_count && failure == NULL; i++)
 	{
 		if (&status->members[i] != self || tries_self)
-			failure = relink_failure(&status->members[i]);
+			failure = relink_failure(&status->members[i], &is_broken);
 		if (job_is_offered())
 		{
 			due = 0;			/* the trial may have been cut short: repeat it after the job */
@@ -152,6 +155,7 @@ link_problems_look(void)
 	}
 	else if (failed_before)
 		node_problem_set(PROBLEM_CANNOT_RELINK, failure);
+	QuorumShmem->logins_are_broken = is_broken && failed_before;
 	failed_before = failure != NULL;
 }
 

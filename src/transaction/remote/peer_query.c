@@ -314,6 +314,18 @@ peer_begin_login(const char *conninfo, const char *target)
 	return create_connection(conninfo, NULL, same_database(), target);
 }
 
+/* A wrong role, password, privilege, database, option or protocol. */
+static bool
+is_fault_of_client(int refusal)
+{
+	int			category = ERRCODE_TO_CATEGORY(refusal);
+
+	return category == ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION ||
+		category == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
+		category == ERRCODE_INVALID_CATALOG_NAME || category == ERRCODE_DATA_EXCEPTION ||
+		category == ERRCODE_CONNECTION_EXCEPTION;
+}
+
 LoginResult
 peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 				 PeerConnection **peer, char **why_not)
@@ -338,6 +350,8 @@ peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 		(*why_not)[pg_mbcliplen(*why_not, strlen(*why_not), LINK_ERROR_BYTES - 2)] = '\0';
 		if (refusal == ERRCODE_CANNOT_CONNECT_NOW || refusal == ERRCODE_TOO_MANY_CONNECTIONS)
 			result = LOGIN_BUSY;
+		else if (refusal != 0 && !is_fault_of_client(refusal))
+			result = LOGIN_BROKEN;
 		else if (attempt->was_accepted)
 			result = LOGIN_FAILS;
 

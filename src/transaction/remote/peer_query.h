@@ -48,7 +48,8 @@ typedef enum LoginResult
 	LOGIN_WORKS,
 	LOGIN_BUSY,					/* the server starts, stops or has no free connection */
 	LOGIN_NO_ANSWER,
-	LOGIN_FAILS					/* the server or the options need an administrator */
+	LOGIN_FAILS,				/* the options or the login rules need an administrator */
+	LOGIN_BROKEN				/* the server refuses the session, whatever the credentials */
 } LoginResult;
 
 /* Like peer_connect(), for a caller that must know what kind of failure it was. */
