@@ -11,7 +11,7 @@
  * Expressions that the server evaluates without planning a query, such as the arguments of CALL, keep
  * the original call.
  *
- * Process: client backends and their parallel workers.  Locks: none.
+ * Process: client backends and their parallel workers.  Locks: QuorumShmem->lock, briefly.
  */
 #include "postgres.h"
 
@@ -26,9 +26,11 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/timestamp.h"
 
 #include "base/node/config.h"
 #include "base/node/identity.h"
+#include "base/node/shmem.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/sql_functions.h"
 #include "transaction/sessions/recovery_functions.h"
@@ -36,6 +38,7 @@
 #include "transaction/sessions/writer.h"
 
 #define STATE_SETTING "quorum.acts_as_standby"
+#define LAG_SETTING "quorum.standby_lag"
 
 static const struct
 {
@@ -45,6 +48,7 @@ static const struct
 	{F_PG_IS_IN_RECOVERY, "pg_is_in_recovery"},
 	{F_PG_LAST_WAL_RECEIVE_LSN, "pg_last_wal_receive_lsn"},
 	{F_PG_LAST_WAL_REPLAY_LSN, "pg_last_wal_replay_lsn"},
+	{F_PG_LAST_XACT_REPLAY_TIMESTAMP, "pg_last_xact_replay_timestamp"},
 	{F_PG_IS_WAL_REPLAY_PAUSED, "pg_is_wal_replay_paused"},
 	{F_PG_GET_WAL_REPLAY_PAUSE_STATE, "pg_get_wal_replay_pause_state"}
 };
@@ -89,6 +93,32 @@ show_state(void)
 		!client_is_exempt() && !is_restored_copy() ? "on" : "off";
 }
 
+/* In seconds: the age of the oldest commit that this node lacks, or may lack because it is cut off. */
+static const char *
+show_lag(void)
+{
+	static char seconds[32];
+	int64		lag_ms = 0;
+
+	if (QuorumShmem == NULL)
+		return "0";
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	for (int i = 0; i < QuorumShmem->status.member_count; i++)
+		if (QuorumShmem->status.members[i].node_id == QuorumShmem->identity.node_id)
+			lag_ms = Max(QuorumShmem->status.members[i].lag_ms, 0);
+	if (!QuorumShmem->status.has_quorum)
+	{
+		/* Only a running consensus worker notes the loss of the quorum. */
+		TimestampTz since = QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since :
+			Max(QuorumShmem->consensus_seen_at, PgStartTime);
+
+		lag_ms = Max(lag_ms, (GetCurrentTimestamp() - since) / 1000);
+	}
+	LWLockRelease(QuorumShmem->lock);
+	snprintf(seconds, sizeof(seconds), "%.3f", lag_ms / 1000.0);
+	return seconds;
+}
+
 /* ---- planning ---- */
 
 static Expr *
@@ -107,8 +137,24 @@ make_call(Oid function, Oid type, List *arguments)
 }
 
 static Expr *
+make_lag(Oid type)
+{
+	CoerceViaIO *cast = makeNode(CoerceViaIO);
+
+	cast->arg = make_call(F_CURRENT_SETTING_TEXT, TEXTOID, list_make1(make_text(LAG_SETTING)));
+	cast->resulttype = type;
+	cast->coerceformat = COERCE_EXPLICIT_CAST;
+	cast->location = -1;
+	return (Expr *) cast;
+}
+
+static Expr *
 answer_of_standby(Oid function)
 {
+	/* On a standby, monitors and slot consumers take its positions for the end of the server's WAL. */
+	Expr	   *end_of_wal = make_call(F_PG_CURRENT_WAL_LSN, PG_LSNOID, NIL);
+	Expr	   *bytes;
+
 	switch (function)
 	{
 		case F_PG_IS_IN_RECOVERY:
@@ -117,10 +163,21 @@ answer_of_standby(Oid function)
 			return (Expr *) makeBoolConst(false, false);
 		case F_PG_GET_WAL_REPLAY_PAUSE_STATE:
 			return make_text("not paused");
+		case F_PG_LAST_XACT_REPLAY_TIMESTAMP:
+			return make_call(F_TIMESTAMPTZ_MI_INTERVAL, TIMESTAMPTZOID,
+							 list_make2(make_call(F_NOW, TIMESTAMPTZOID, NIL), make_lag(INTERVALOID)));
+		case F_PG_LAST_WAL_REPLAY_LSN:
+
+			/*
+			 * Monitors look at the time only if the two positions differ.  So from a lag of one second,
+			 * this one is a byte short.  A position past the end could make a consumer skip a commit.
+			 */
+			bytes = make_call(F_FLOOR_NUMERIC, NUMERICOID, list_make1(make_lag(NUMERICOID)));
+			bytes = make_call(F_SIGN_NUMERIC, NUMERICOID, list_make1(bytes));
+			return make_call(F_PG_LSN_MII, PG_LSNOID, list_make2(end_of_wal, bytes));
 		default:
-			/* On a standby, monitors and slot consumers take these for the end of the server's WAL. */
-			Assert(function == F_PG_LAST_WAL_RECEIVE_LSN || function == F_PG_LAST_WAL_REPLAY_LSN);
-			return make_call(F_PG_CURRENT_WAL_LSN, PG_LSNOID, NIL);
+			Assert(function == F_PG_LAST_WAL_RECEIVE_LSN);
+			return end_of_wal;
 	}
 }
 
@@ -194,6 +251,7 @@ void
 recovery_functions_init(void)
 {
 	static bool unused = false;
+	static double unused_lag = 0;
 
 	DefineCustomBoolVariable(STATE_SETTING,
 							 "Shows whether quorum.report_recovery changes this session's answers.",
@@ -201,4 +259,10 @@ recovery_functions_init(void)
 							 &unused, false,
 							 PGC_INTERNAL, GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							 NULL, NULL, show_state);
+	DefineCustomRealVariable(LAG_SETTING,
+							 "Shows the lag in seconds that quorum.report_recovery reports.",
+							 NULL,
+							 &unused_lag, 0, 0, 0,
+							 PGC_INTERNAL, GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							 NULL, NULL, show_lag);
 }

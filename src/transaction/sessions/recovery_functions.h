@@ -3,7 +3,7 @@
  *	  With quorum.report_recovery, pg_is_in_recovery() agrees with in_hot_standby (writer.h), so that
  *	  tools that call it to find the primary pass a follower over (P20).
  *
- * The functions that such tools call next answer as on a standby that has replayed all of its WAL.
+ * The functions that such tools call next answer as on a standby with this node's lag.
  * Backup tools and pg_quorum's own clients get the server's true state.
  */
 #ifndef QUORUM_RECOVERY_FUNCTIONS_H
