@@ -161,8 +161,8 @@ database_workers_expect_exit(Oid database)
 	SpinLockRelease(&shared->mutex);
 }
 
-static void
-note_lack_of_slots(void)
+void
+database_workers_note_lack(void)
 {
 	Deadline	until = deadline_in_ms(IDLE_MS);
 
@@ -223,7 +223,7 @@ database_workers_evict(void)
 {
 	if (!evict(false))
 		return false;
-	note_lack_of_slots();
+	database_workers_note_lack();
 	return true;
 }
 
@@ -336,7 +336,7 @@ database_task_run(void)
 	else if (slot.ticket == 0 || (handle = start_process(slot.ticket)) == NULL)
 	{
 		database_task_reclaim();
-		note_lack_of_slots();
+		database_workers_note_lack();
 		return TASK_NO_SLOT;
 	}
 	while (shared->holder != NULL)

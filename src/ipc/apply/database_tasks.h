@@ -126,6 +126,9 @@ extern void database_workers_evict_cold(void);
 /* Was a worker evicted, or was there no slot for one, within the last minute? */
 extern bool database_workers_lack_slots(void);
 
+/* Makes that true.  Also for a streaming worker that has to wait for a slot. */
+extern void database_workers_note_lack(void);
+
 extern const SharedArea database_tasks_area;
 
 #endif							/* QUORUM_DATABASE_TASKS_H */

@@ -681,6 +681,7 @@ pre_commit(void)
 	ProposalOutcome outcome;
 	WriteSetHeader pieces;
 	bool		in_pieces;
+	bool		is_timed;
 
 	if (am_apply_worker)
 		return;
@@ -688,6 +689,9 @@ pre_commit(void)
 	capture_direct_writes();
 	large_objects_capture();
 	complete_check();
+
+	/* Until the proposal an error is an ordinary rollback, so statement_timeout may end any wait. */
+	is_timed = !capture_is_empty() && statement_timeout_resume(GetCurrentTimestamp());
 	confirm_serialize_commits();
 	serializable_check_reads();
 	notifications_capture();
@@ -705,8 +709,11 @@ pre_commit(void)
 	if (capture_is_empty() && !lock_guard_exists())
 	{
 		change_store_close_file();	/* all of it was rolled back */
+		Assert(!is_timed);
 		return;
 	}
+	if (!is_timed)
+		is_timed = statement_timeout_resume(GetCurrentTimestamp());
 	refuse_local_database();
 	in_pieces = send_ahead(&pieces);
 	sequence_commit_lock_names();
@@ -718,6 +725,7 @@ pre_commit(void)
 	stop_transaction_timeout();	/* as the server does before it waits for standbys */
 	CHECK_FOR_INTERRUPTS();		/* it may have run out just before: nothing has left this node yet */
 	enter(PROPOSAL_WRITE_SET, payload.data, payload.len);
+	statement_timeout_pause(is_timed);	/* if it has just run out, that counts as a cancel */
 	pfree(payload.data);
 	if (certified_keys_have_whole_table())
 		abandoned_commit_note_whole_table(gate.slot);

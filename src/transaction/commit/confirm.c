@@ -584,7 +584,6 @@ void
 confirm_wait(WriteSetHeader *chunks)
 {
 	Confirmation *confirmation = palloc0(sizeof(Confirmation));
-	bool		is_timed = statement_timeout_resume(GetCurrentTimestamp());
 	bool		is_confirmed;
 
 	confirmation->chunks = chunks;
@@ -601,6 +600,5 @@ confirm_wait(WriteSetHeader *chunks)
 		is_confirmed = advance(confirmation);
 	}
 	open_requests_stop_waiting();
-	statement_timeout_pause(is_timed);
 	pfree(confirmation);
 }

@@ -83,6 +83,18 @@ ok($leader->query('ALTER SCHEMA old_name RENAME TO new_name', dbname => 'other',
 ok($leader->query(q{ALTER ROLE tenant PASSWORD 'new'}, timeout => 60)->{ok}, 'and a new password');
 ok(!$loads[0]->is_done, 'while the slow load waits for the replicas, with its move of a sequence');
 
+# ---- a rename waits for that move outside the lock queue
+$leader->sql('CREATE ROLE intern');
+$leader->sql('CREATE TABLE numbered (id serial)', dbname => 'other');
+my $rename = WaitingSession->new($leader);
+$rename->send('ALTER ROLE intern RENAME TO trainee');
+QuorumCluster::wait_until('the rename to wait for the load', sub {
+	$leader->sql('SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $rename->backend_pid) eq 'virtualxid' });
+ok($leader->query('INSERT INTO numbered DEFAULT VALUES', dbname => 'other', timeout => 60)->{ok},
+	'a sequence advances while the rename of a role waits');
+$leader->sql('SELECT pg_cancel_backend(' . $rename->backend_pid . ')');
+is($rename->outcome, '57014', 'the rename was still waiting');
+
 # ---- the transaction that has the last slot waits for a lock of the one that needs it
 my $late = start('BEGIN; UPDATE shared SET n = n + 1');
 is($late->outcome, '00000', 'a transaction locks a row');
@@ -103,6 +115,9 @@ my $canceled = queued(sub { start(load('plain')) });
 push @loads, start(load('plain'));
 $leader->sql('SELECT pg_cancel_backend(' . $canceled->backend_pid . ')');
 is($canceled->outcome, '57014', 'the wait for a slot can be canceled');
+$canceled->run('BEGIN; ' . load('plain'));
+$canceled->send(q{SET LOCAL statement_timeout = '500ms'; COMMIT});
+is($canceled->outcome, '57014', 'statement_timeout ends it too');
 push @loads, start('BEGIN; CREATE TABLE migrated (); SELECT pg_sleep(0.3); COMMIT');
 QuorumCluster::wait_until('the DDL to wait', sub {
 	$leader->sql(q{SELECT query LIKE '%COMMIT%' AND wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = } .
@@ -114,5 +129,5 @@ is(join(' ', map { $_->outcome(120) } @loads), '00000 00000 00000 00000', 'then 
 $cluster->all_show(q{SELECT (SELECT count(*) FROM gated), (SELECT count(*) FROM plain), n, to_regclass('migrated') FROM shared},
 	'10000|15000|2|migrated', 'on all nodes');
 
-$_->finish foreach $report, $late, $early, $canceled, @loads;
+$_->finish foreach $rename, $report, $late, $early, $canceled, @loads;
 done_testing();

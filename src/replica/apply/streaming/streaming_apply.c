@@ -29,6 +29,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "ipc/apply/database_tasks.h"
 #include "ipc/apply/worker_slots.h"
 #include "ipc/proposals/leader_term.h"
 #include "ipc/proposals/turn.h"
@@ -320,7 +321,10 @@ keep_waiting(WorkerSlot *slot, int64 had_worker_us, bool may_grow)
 {
 	if (ms_since(slot->may_wait ? Max(slot->since_us, had_worker_us) : slot->since_us) >= max_wait_ms(slot, may_grow))
 		return false;
-	if (slot->is_logged || !slot->may_wait || ms_since(slot->since_us) < SHORT_WAIT_MS)
+	if (!slot->may_wait || ms_since(slot->since_us) < SHORT_WAIT_MS)
+		return true;
+	database_workers_note_lack();
+	if (slot->is_logged)
 		return true;
 	slot->is_logged = true;
 	ereport(LOG,

@@ -57,6 +57,7 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/util/own_locks.h"
+#include "base/util/short_locks.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/leader_term.h"
 #include "ipc/proposals/proposal_queue.h"
@@ -204,6 +205,17 @@ add_marked(List *sequences)
 
 /* ---- the log lock ---- */
 
+static void
+lock_log_exclusively(void *argument)
+{
+	const LOCKTAG *tag = argument;
+
+	if (OidIsValid(tag->locktag_field1))
+		short_lock_object(SequenceRelationId, tag->locktag_field3, 0, ExclusiveLock);
+	else
+		short_lock_shared_object(SequenceRelationId, tag->locktag_field3, 0, ExclusiveLock);
+}
+
 static bool
 lock_log(Oid database, Oid sequence, LOCKMODE mode, bool may_wait)
 {
@@ -212,12 +224,21 @@ lock_log(Oid database, Oid sequence, LOCKMODE mode, bool may_wait)
 	SET_LOCKTAG_OBJECT(tag, database, SequenceRelationId, sequence, 0);
 	if (LockAcquire(&tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL)
 	{
+		Backoff		backoff = {.is_quiet = true};
 		bool		is_timed;
 
 		if (!may_wait)
 			return false;
 		is_timed = statement_timeout_resume(GetCurrentStatementStartTimestamp());
-		(void) LockAcquire(&tag, mode, false, false);
+
+		/* A bulk load shares the lock for long.  An exclusive request in the queue would stop all others. */
+		if (mode == ExclusiveLock)
+		{
+			while (!short_locks_try(&backoff, lock_log_exclusively, &tag))
+				short_locks_back_off(&backoff);
+		}
+		else
+			(void) LockAcquire(&tag, mode, false, false);
 		statement_timeout_pause(is_timed);
 	}
 	AcceptInvalidationMessages();
