@@ -26,6 +26,7 @@ use warnings;
 
 use File::Path qw(remove_tree);
 use Healing;
+use IPC::Run;
 use KnownFaults;
 use Lifecycle;
 use Machine;
@@ -42,6 +43,7 @@ my %procedures = (
 	'restart' => { run => \&restart, lines => 2 },
 	'restart-all' => { run => \&restart_all },
 	'crash' => { run => \&crash, lines => 1 },
+	'smart-shutdown' => { run => \&shut_down_smartly, lines => 1, needs_data => 1 },
 	'late-mount' => { run => \&mount_late },
 	'setting' => { run => \&change_setting, lines => 4, needs_data => 1 },
 	'limit' => { run => \&change_limit, lines => 4, needs_data => 1 },
@@ -109,6 +111,25 @@ sub crash
 	my ($cluster, $machine) = @_;
 	$machine->kill9;
 	$cluster->wait_for_write;
+	return restart($cluster, $machine);
+}
+
+# The leader admits no new client, while an idle connection of a pool would keep it running.
+sub shut_down_smartly
+{
+	my ($cluster, $machine) = @_;
+	switch_over($cluster, $machine) if $cluster->leader != $machine;
+	my ($input, $output) = ('', '');
+	my $pool = do {
+		local %ENV = $machine->environment;
+		IPC::Run::start([ $machine->psql(q{SELECT 'connected'}, 'shop'), '-f', '-' ], '<', \$input, '>&', \$output);
+	};
+	$pool->pump until $output =~ /connected/;
+	$machine->run_or_die(qw(pg_ctl -s -W -m smart stop -D), $machine->{data});
+	OperatedCluster::await('another leader', sub { $cluster->leader == $machine ? 'the old one still writes' : () });
+	$cluster->wait_for_write;
+	$pool->finish;
+	OperatedCluster::await('the end of the shutdown', sub { $machine->postmaster // () });
 	return restart($cluster, $machine);
 }
 
