@@ -350,7 +350,7 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 				 errmsg("cannot compare existing tables while the apply worker is not running"),
 				 errhint("See quorum.nodes for the state of the nodes, and retry.")));
 
-	/* Reads of a suspended table ask nobody, and would miss the first writes after the resumption. */
+	/* An upgrade's sessions ask nobody before they read or write, so they must wait for the resumption. */
 	foreach(cell, marking.resumes ? copies : NIL)
 		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
 	foreach(cell, findings)
