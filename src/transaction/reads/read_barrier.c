@@ -185,7 +185,11 @@ first_statement_barrier(QueryDesc *query, bool needs_wait)
 	replan_note_wait();
 	is_current = needs_wait && statement_wait_for_quorum(READ_CHOSEN);
 	if (is_current && query != NULL && replan_is_needed())
+	{
+		/* The planner may evaluate functions.  It may also wait for locks, so the snapshot is renewed twice. */
+		(void) first_snapshot_renew(query, patience_ms);
 		plan_again(query);
+	}
 	if (!is_current && query != NULL && !IsTransactionBlock() && query_read_scope(query) == READS_NOTHING)
 		patience_ms = STATUS_PATIENCE_MS;
 	if ((is_current || turn_is_shared()) && first_snapshot_renew(query, patience_ms) && is_current)

@@ -116,6 +116,24 @@ is(result($_->{client}), 1, "$_->{kind}{name}: $_->{way}") foreach @pairs;
 $_->{client}->close foreach @pairs;
 $_->{done} = 1 foreach @kinds;
 
+# ---- A cached plan is made again after the wait, and the planner calls a function.
+
+my $insisting = q{CREATE OR REPLACE FUNCTION newest() RETURNS int STABLE LANGUAGE plpgsql AS
+	'BEGIN ASSERT EXISTS (SELECT FROM gauge WHERE k = N); RETURN N; END'; INSERT INTO gauge VALUES (N)};
+$migrator->value('CREATE TABLE gauge (k int); ' . numbered($insisting, 1));
+$cluster->wait_applied;
+my $cached = WireClient->new($follower);
+$cached->parse('SELECT k FROM gauge WHERE k = newest()', 'q')->bind(statement => 'q')->execute->sync;
+$cached->query('BEGIN ISOLATION LEVEL REPEATABLE READ');
+while_lagging($follower,
+	sub {
+		$migrator->value(numbered($insisting, 2));
+		$cached->bind(statement => 'q')->execute->send('S');
+	},
+	$cached);
+is(result($cached), 2, 'that function reads under the new snapshot in REPEATABLE READ');
+$cached->close;
+
 # ---- Statements that are resolved outside the planner, and a query whose columns change.
 
 $migrator->value(q{
