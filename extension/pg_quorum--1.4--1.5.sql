@@ -214,6 +214,7 @@ CREATE TABLE quorum.suspended_key
 	key_hash bigint NOT NULL
 );
 CREATE INDEX ON quorum.suspended_key (relation, key_hash);
+ALTER TABLE quorum.suspended_key REPLICA IDENTITY FULL;
 REVOKE ALL ON quorum.suspended_key FROM PUBLIC;
 COMMENT ON TABLE quorum.suspended_key IS
 	'internal: the rows that existed at the suspension, and so are the same rows on all nodes';
