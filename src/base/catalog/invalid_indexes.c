@@ -187,7 +187,7 @@ list_invalid(ScanKey table, Snapshot snapshot, bool only_leftovers)
 		{
 			/* A table that is being copied is not replicated yet. */
 			if (table != NULL || relation_has_replicated_schema(index->indrelid) ||
-				relation_is_single_table(index->indrelid))
+				relation_is_marked_or_suspended(index->indrelid))
 				found = lappend(found, invalid);
 		}
 		else if (!only_leftovers && !awaits_rebuild(index) && relation_has_replicated_schema(index->indrelid))

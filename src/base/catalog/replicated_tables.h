@@ -50,6 +50,10 @@ extern bool replicated_tables_exist(void);
 extern bool relation_is_shared(Oid relid);
 extern bool shared_tables_exist(void);
 
+/* For the leftovers of REINDEX CONCURRENTLY, which would keep a suspended table from being resumed. */
+extern bool relation_is_marked_or_suspended(Oid relid);
+extern bool replicated_or_suspended_tables_exist(void);
+
 /* Is any of them quarantined on this node? */
 extern bool replicated_tables_quarantined(void);
 

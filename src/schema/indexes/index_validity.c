@@ -148,7 +148,7 @@ look_at_indexes(const Watch *watch)
 		/* Writers certify a unique key once its index is maintained, but cache that by table. */
 		CacheInvalidateRelcacheByRelid(before->table);
 		if (!get_index_isvalid(index) ||
-			!(relation_has_replicated_schema(index) || relation_is_single_table(before->table)))
+			!(relation_has_replicated_schema(index) || relation_is_marked_or_suspended(before->table)))
 			continue;
 		if (!is_leftover_name(NameStr(before->name)))
 			handle_valid(watch, before, index);
@@ -208,7 +208,8 @@ validity_utility(UtilityCall *call)
 	Watch	   *outer = current;
 
 	if (!can_make_valid(call->statement->utilityStmt) || call->context == PROCESS_UTILITY_SUBCOMMAND ||
-		!IsTransactionState() || !in_quorum_database() || !(replicated_schemas_exist() || replicated_tables_exist()) ||
+		!IsTransactionState() || !in_quorum_database() ||
+		!(replicated_schemas_exist() || replicated_or_suspended_tables_exist()) ||
 		log_format_is_known_before(LOG_FORMAT_DDL_STEPS))
 	{
 		utility_goes_on(call);

@@ -35,7 +35,7 @@ obsolete_indexes_of(Oid table)
 	List	   *indexes = stand_ins_of(table);
 	ListCell   *cell;
 
-	if (relation_has_replicated_schema(table) || relation_is_single_table(table))
+	if (relation_has_replicated_schema(table) || relation_is_marked_or_suspended(table))
 		foreach(cell, leftover_indexes_of(table))
 			indexes = list_append_unique_oid(indexes, ((InvalidIndex *) lfirst(cell))->index);
 	foreach(cell, indexes)

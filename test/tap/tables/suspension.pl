@@ -64,6 +64,12 @@ $cluster->all_show($states, $active =~ s/active/suspended/gr, 'quorum.tables sho
 $cluster->all_show('SELECT sum(price) FROM team', 15, 'reads go on');
 is($n1->sqlstate('INSERT INTO invoice SELECT min(id) FROM team'), '', 'and so does local work');
 
+# The leftover of an interrupted REINDEX CONCURRENTLY must not become a unique index of one node.
+$n2->sql(qq{$local CREATE UNIQUE INDEX team_pkey_ccnew ON team (id);
+	UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'team_pkey_ccnew'::regclass});
+$n2->sql('REINDEX TABLE team');
+is($n2->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 'team'::regclass AND indisvalid}), 1, 'REINDEX leaves a leftover invalid');
+
 # ---- an upgrade of rows only
 my $cents = 'UPDATE team SET price = price * 100';
 upgrade($cents, $n1, $n2);
