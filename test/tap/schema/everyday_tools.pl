@@ -20,7 +20,7 @@ sub on_replica
 	return $replica->sql($query);
 }
 
-sub errors_of { my ($sql) = @_; return $origin->query($sql, timeout => 60)->{stderr}; }
+sub errors_of { my ($sql) = @_; return $origin->query("SET client_min_messages = warning; $sql", timeout => 60)->{stderr}; }
 
 # ---- DISABLE TRIGGER ALL
 sub load_without_triggers
