@@ -116,13 +116,16 @@ require_workers(void)
 	}
 }
 
+/* A sub-ID of our own.  It is held throughout a join, and 0 would block every NOTIFY, also that of apply. */
+#define CHOICE_LOCK 0x5143
+
 void
 choose_database(void)
 {
 	char	   *database = get_database_name(MyDatabaseId);
 
 	/* lock_membership() does not exclude a caller in another database. */
-	LockSharedObject(DatabaseRelationId, InvalidOid, 0, ExclusiveLock);
+	LockSharedObject(DatabaseRelationId, InvalidOid, CHOICE_LOCK, ExclusiveLock);
 	if (in_home_database())
 		return;
 	if (!database_may_be_chosen())

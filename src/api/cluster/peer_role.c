@@ -37,6 +37,7 @@
 #include "transaction/remote/node_check.h"
 
 #define SLOT_TIMEOUT_MS 10000
+#define PASSWORD_FILE_LOCK 0x5150	/* a sub-ID that no other lock on pg_authid has */
 
 PG_FUNCTION_INFO_V1(quorum_allow_peer);
 
@@ -98,7 +99,7 @@ store_password(const char *path, const char *conninfo, const char *password)
 	append_field(&content, password, '\n');
 
 	/* libpq uses the first line that matches, so the new one goes first. */
-	LockSharedObject(AuthIdRelationId, InvalidOid, 0, ExclusiveLock);
+	LockSharedObject(AuthIdRelationId, InvalidOid, PASSWORD_FILE_LOCK, ExclusiveLock);
 	if (file_read(path, MaxAllocSize / 4, &old))
 		for (char *line = strtok(old.data, "\n"); line != NULL; line = strtok(NULL, "\n"))
 			if (strncmp(line, key, strlen(key)) != 0)
@@ -109,7 +110,7 @@ store_password(const char *path, const char *conninfo, const char *password)
 	if ((fd = OpenTransientFilePerm(temporary_path, O_WRONLY | O_CREAT | O_EXCL, S_IRUSR | S_IWUSR)) >= 0)
 		CloseTransientFile(fd);
 	file_replace(path, temporary_path, &content);
-	UnlockSharedObject(AuthIdRelationId, InvalidOid, 0, ExclusiveLock);
+	UnlockSharedObject(AuthIdRelationId, InvalidOid, PASSWORD_FILE_LOCK, ExclusiveLock);
 }
 
 void
