@@ -117,7 +117,7 @@ require_workers(void)
 }
 
 /* A sub-ID of our own.  It is held throughout a join, and 0 would block every NOTIFY, also that of apply. */
-#define CHOICE_LOCK 0x5143
+#define CHOICE_LOCK 0x5148
 
 void
 choose_database(void)
