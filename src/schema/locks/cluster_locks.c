@@ -228,6 +228,13 @@ lock_tables_at_once(const List *calls, const char *tables, uint64 *index)
 }
 
 static void
+catch_up(uint64 index)
+{
+	if (!read_wait_until_applied(index, INT_MAX))
+		gate_report_no_writes();
+}
+
+static void
 lock_everywhere(const char *tables)
 {
 	uint64		index = 0;
@@ -251,13 +258,15 @@ lock_everywhere(const char *tables)
 			replicated_schemas_unlock_ddl(RowExclusiveLock);
 			may_start_again = !remote_waits_are_blocked_by_me();
 		}
+
+		/* That may take a resync, whose donor could not read a table that we have locked. */
+		catch_up(index);
 		if (strcmp(tables, NO_TABLES) == 0 || lock_tables_at_once(calls, tables, &index))
 			break;
 	}
 
 	/* The statement must see all rows that other nodes committed before the locks were granted. */
-	if (!read_wait_until_applied(index, INT_MAX))
-		gate_report_no_writes();
+	catch_up(index);
 }
 
 void

@@ -114,6 +114,17 @@ foreach my $case ([ 'TABLE plan', 'its lock' ], [ 'TABLE rate', 'the log' ])
 	$work->run('ROLLBACK');
 }
 
+# ---- a server that lags catches up before it locks the others' tables, which its resync would have to read
+$cluster->wait_applied;
+$other->without_apply(sub {
+	$origin->sql('UPDATE plan SET n = n + 1');
+	$work->send('ALTER TABLE plan ALTER n SET DEFAULT 7');
+	QuorumCluster::wait_until('the migration to ask the others', sub { $origin->sql(q{SELECT count(*) FROM pg_stat_activity
+		WHERE query ~ '^SELECT quorum.hold_tables' AND state = 'idle in transaction' AND now() - state_change > '1s'}) });
+	is($origin->sqlstate('SET lock_timeout = 100; TABLE plan'), '', 'a migration on a lagging server blocks no reader');
+});
+is($work->outcome, '00000', 'and commits when that server has caught up');
+
 # ---- TRUNCATE of a table that is too large to be emptied row by row otherwise
 $other->sql('ALTER TABLE flag SET (fillfactor = 10)');
 $origin->sql(q{INSERT INTO flag SELECT generate_series(1, 1500), repeat('x', 500)});
