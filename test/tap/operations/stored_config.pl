@@ -123,8 +123,10 @@ my $checker = $n3->sql(q{SELECT pid FROM pg_stat_activity WHERE backend_type ~ '
 $n1->sql($_) foreach q{ALTER SYSTEM SET quorum.check_interval = '1s'}, 'SELECT pg_reload_conf()';
 QuorumCluster::wait_until('a pause in the check', sub {
 	kill('STOP', $checker);
-	return 1 if $n3->sql(qq{SELECT count(*) FROM pg_stat_activity JOIN pg_locks USING (pid)
-		WHERE pid = $checker AND relation = 'large'::regclass AND wait_event_type = 'Extension'});
+
+	# Outside a pause it may hold a lock that this query needs.
+	return 1 if $n3->query(qq{SELECT count(*) FROM pg_stat_activity JOIN pg_locks USING (pid)
+		WHERE pid = $checker AND relation = 'large'::regclass AND wait_event_type = 'Extension'}, timeout => 5)->{rows};
 	kill('CONT', $checker);
 	return 0;
 }, 120);
