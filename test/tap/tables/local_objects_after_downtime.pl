@@ -217,9 +217,9 @@ kill 'STOP', $apply;
 migrate('INSERT INTO red VALUES (1); INSERT INTO green VALUES (2); INSERT INTO draft VALUES (3)');
 $migrating->send('ALTER TABLE draft ADD never int');
 $reading->send('SELECT quorum.wait_for(' . $first->status('chosen_index') . ')');
-QuorumCluster::wait_until('the migration to have its locks on the other nodes', sub {
-	return !grep { !$_->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'draft'::regclass AND mode = 'AccessExclusiveLock'}) }
-	  $first, $second;
+QuorumCluster::wait_until('the migration to have its schema change locks on the other nodes', sub {
+	return !grep { !$_->sql(q{SELECT count(*) FROM pg_stat_activity
+		WHERE query ~ '^SELECT quorum.hold_tables' AND state = 'idle in transaction' AND now() - state_change > '1s'}) } $first, $second;
 });
 $first->sql("SELECT quorum.remove_node('" . $away->name . "')", timeout => 60);
 is($migrating->outcome, '25006', 'a migration stops waiting for the log when its node is removed');
