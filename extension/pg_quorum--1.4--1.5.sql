@@ -256,7 +256,7 @@ COMMENT ON COLUMN quorum.tables.state IS
 	'needs a quorum; quarantined: active, but this node''s rows differ from a majority''s; '
 	'suspended: read-only until quorum.resume_tables()';
 
-/* Written by apply, for the foreign keys of this node's own tables (src/tables/removed_keys.h). */
+/* Written by apply, for the foreign keys of this node's own tables (src/tables/rows/removed_keys.h). */
 CREATE TABLE quorum.removed_key
 (
 	lsn             pg_lsn PRIMARY KEY,

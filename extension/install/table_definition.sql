@@ -56,7 +56,7 @@ COMMENT ON FUNCTION quorum.table_shape(regclass) IS
  *
  * - Release 1.0 runs the script as a superuser, which must not call a function of the table's
  *   owner.  So the owner is set before any index is built, and CHECK constraints are part of CREATE
- *   TABLE, which evaluates nothing.  Later releases parse it (src/tables/table_definition.c).
+ *   TABLE, which evaluates nothing.  Later releases parse it (src/tables/definitions/table_definition.c).
  * - A NOT VALID constraint is added afterwards, because CREATE TABLE would mark it valid.
  * - NOT NULL has a name from PostgreSQL 18 on.  Older servers accept one, and ignore it.
  * - An interleaved sequence (is_share) is described as it was before it was interleaved.

@@ -1,6 +1,6 @@
 /*
  * tables.sql
- *	  The catalog of replicated tables, their triggers, and the marking of single tables.
+ *	  The catalog of replicated tables, their triggers, and the marking of tables.
  */
 
 /* ---- the catalog ---- */
@@ -57,7 +57,7 @@ COMMENT ON COLUMN quorum.table_health.quarantined_index IS
 	'the check that found it to differ; NULL: it is not quarantined';
 COMMENT ON COLUMN quorum.table_health.quarantined_at IS 'when that was';
 
-/* Written by apply, for the foreign keys of this node's own tables (src/tables/removed_keys.h). */
+/* Written by apply, for the foreign keys of this node's own tables (src/tables/rows/removed_keys.h). */
 CREATE TABLE quorum.removed_key
 (
 	lsn             pg_lsn PRIMARY KEY,

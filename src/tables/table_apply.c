@@ -60,13 +60,13 @@
 #include "log/rows/writeset_row.h"
 #include "log/sequences/interleaving.h"
 #include "tables/apply_internal.h"
-#include "tables/defined_table.h"
-#include "tables/existing_copy.h"
-#include "tables/name_conflicts.h"
-#include "tables/referenced_rows.h"
-#include "tables/removed_keys.h"
-#include "tables/table_definition.h"
-#include "tables/table_dependents.h"
+#include "tables/definitions/defined_table.h"
+#include "tables/definitions/name_conflicts.h"
+#include "tables/definitions/table_definition.h"
+#include "tables/definitions/table_dependents.h"
+#include "tables/rows/existing_copy.h"
+#include "tables/rows/referenced_rows.h"
+#include "tables/rows/removed_keys.h"
 
 #define SMALL_TABLE_BLOCKS 1024	/* 8 MB */
 
@@ -544,7 +544,7 @@ try_to_lock_marked(const List *relids)
 	ListCell   *cell;
 
 	foreach(cell, relids)
-		if (relation_is_single_table(lfirst_oid(cell)) && !lock_unless_in_use(lfirst_oid(cell)))
+		if (relation_is_marked(lfirst_oid(cell)) && !lock_unless_in_use(lfirst_oid(cell)))
 			return false;
 	return true;
 }

@@ -9,8 +9,8 @@
 #include "utils/acl.h"
 
 #include "tables/apply_internal.h"
-#include "tables/large_object_apply.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/table_definition.h"
+#include "tables/rows/large_object_apply.h"
 #include "transaction/capture/rows/large_objects.h"
 #include "transaction/sessions/writer.h"
 

@@ -42,7 +42,7 @@
 #include "ipc/proposals/turn.h"
 #include "log/sequences/interleaving.h"
 #include "schema/databases/database_files.h"
-#include "tables/referenced_rows.h"
+#include "tables/rows/referenced_rows.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/remote/peer_query.h"
 #include "transaction/sessions/refusal.h"

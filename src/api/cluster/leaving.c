@@ -52,7 +52,7 @@
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/databases/database_changes.h"
 #include "schema/databases/database_stage.h"
-#include "schema/single_tables/table_history.h"
+#include "schema/marked_tables/table_history.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 #include "transaction/sessions/may_write.h"

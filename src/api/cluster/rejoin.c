@@ -43,7 +43,7 @@
 #include "base/util/lock_timer.h"
 #include "base/util/relation_name.h"
 #include "replica/resync/former_tables.h"
-#include "tables/name_conflicts.h"
+#include "tables/definitions/name_conflicts.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
 
@@ -160,9 +160,9 @@ missed_renames(PeerConnection *leader)
 		Oid			namesake = get_relname_relid(row[2], get_namespace_oid(row[1], true));
 		const char *schema = quote_identifier(row[1]);
 
-		if (namesake == relid || get_rel_name(relid) == NULL || !relation_is_single_table(relid))
+		if (namesake == relid || get_rel_name(relid) == NULL || !relation_is_marked(relid))
 			continue;
-		if (OidIsValid(namesake) && !relation_is_single_table(namesake))
+		if (OidIsValid(namesake) && !relation_is_marked(namesake))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("local relation %s has the new name of replicated table %s",

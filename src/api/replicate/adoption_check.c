@@ -21,8 +21,8 @@
 #include "utils/lsyscache.h"
 #include "utils/tuplestore.h"
 
+#include "api/marked_tables/index_check.h"
 #include "api/replicate/adoption_check.h"
-#include "api/replicate/index_check.h"
 #include "api/replicate/schema_check.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
@@ -35,7 +35,7 @@
 #include "schema/dump/script_details.h"
 #include "schema/extensions/extension_limits.h"
 #include "schema/relations/local_rows.h"
-#include "tables/index_damage.h"
+#include "tables/indexes/index_damage.h"
 #include "transaction/remote/node_check.h"
 
 #define SAMPLE_ROWS 1000
@@ -230,7 +230,7 @@ static void
 check_definitions(ReturnSetInfo *result)
 {
 	run_check(result, check_extensions, NIL, NULL);
-	run_check(result, schema_refuse_single_tables, schema_single_tables(InvalidOid), name_itself);
+	run_check(result, schema_refuse_marked_tables, schema_marked_tables(InvalidOid), name_itself);
 	run_check(result, check_objects, schema_objects(InvalidOid), name_of_object);
 	run_check(result, check_local_rows, NIL, NULL);
 	run_check(result, schema_refuse_event_triggers, schema_replica_event_triggers(), name_itself);

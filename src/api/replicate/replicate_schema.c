@@ -29,11 +29,11 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "api/marked_tables/table_copy.h"
 #include "api/replicate/adopt.h"
 #include "api/replicate/replaced_data.h"
 #include "api/replicate/replicate_schema.h"
 #include "api/replicate/schema_check.h"
-#include "api/replicate/table_copy.h"
 #include "base/catalog/adoption_state.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/instance.h"
@@ -434,7 +434,7 @@ begin_replication(char *name, bool may_discard)
 	record.is_complete = is_database && database_capture_can_be_complete();
 	if (record.is_complete)
 		extensions_check_supported();
-	schema_refuse_single_tables(schema_single_tables(schema));
+	schema_refuse_marked_tables(schema_marked_tables(schema));
 	if (own_database_tag() == 0)	/* else the other nodes have just created the database */
 		check_members(name);
 	if (record.is_complete && !may_discard)

@@ -53,14 +53,14 @@ schema_check_writer(void)
 }
 
 List *
-schema_single_tables(Oid schema)
+schema_marked_tables(Oid schema)
 {
 	return schema_query_texts("SELECT c.oid::regclass FROM quorum.replicated_table AS r"
 							  " JOIN pg_class AS c ON c.oid = r.relation WHERE " IS_WANTED("c.relnamespace"), schema);
 }
 
 void
-schema_refuse_single_tables(const List *names)
+schema_refuse_marked_tables(const List *names)
 {
 	if (names != NIL)
 		ereport(ERROR,

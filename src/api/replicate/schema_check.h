@@ -22,11 +22,11 @@ extern List *schema_query_texts(const char *sql, Oid schema);
 extern void schema_check_writer(void);
 
 /* The tables that quorum.replicate() was called for, and the event triggers that would fire on replicas. */
-extern List *schema_single_tables(Oid schema);
+extern List *schema_marked_tables(Oid schema);
 extern List *schema_replica_event_triggers(void);
 
 /* Each raises an error for the first name in such a list. */
-extern void schema_refuse_single_tables(const List *names);
+extern void schema_refuse_marked_tables(const List *names);
 extern void schema_refuse_event_triggers(const List *names);
 
 /* All objects in the schema (ObjectAddress *), and their check.  The schema must count as replicated. */

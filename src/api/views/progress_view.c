@@ -20,7 +20,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/compat.h"
 #include "base/util/progress.h"
-#include "tables/index_builder.h"
+#include "tables/indexes/index_builder.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_progress);

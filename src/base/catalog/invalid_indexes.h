@@ -10,7 +10,7 @@
  *
  * - It is valid in the cluster, but awaits a rebuild on this node.  Such an index has indcheckxmin
  *   set, which otherwise means nothing for an invalid index.  It is either still to be built in the
- *   background (tables/index_builder.h), or was invalidated when it rejected a committed row, because
+ *   background (tables/indexes/index_builder.h), or was invalidated when it rejected a committed row, because
  *   a function that it calls differs from that on the other nodes.  Without a unique or exclusion
  *   index, this node would propose rows that the others reject, so the table accepts no writes here.
  *

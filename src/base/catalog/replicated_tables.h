@@ -35,7 +35,7 @@ extern const ReplicatedTable *replicated_table_by_relid(Oid relid);
 extern const ReplicatedTable *replicated_table_by_id(uint64 table_id);
 
 /* Is it replicated by quorum.replicate(), and not with its schema? */
-extern bool relation_is_single_table(Oid relid);
+extern bool relation_is_marked(Oid relid);
 
 /* Each of them, those that are being copied too. */
 extern void replicated_tables_visit(void (*visitor) (Oid relid));

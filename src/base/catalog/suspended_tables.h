@@ -3,7 +3,7 @@
  *	  This node's list of the tables that quorum.suspend_tables() has frozen.
  *
  * A suspended table is not replicated.  It has a row in quorum.suspended_table, and the trigger of a
- * read-only copy, which lets sessions with quorum.ddl = 'local' write.  schema/single_tables/suspension.h
+ * read-only copy, which lets sessions with quorum.ddl = 'local' write.  schema/marked_tables/suspension.h
  * says how a suspension begins and ends.  Process: any with a database connection, inside a transaction.
  */
 #ifndef QUORUM_SUSPENDED_TABLES_H

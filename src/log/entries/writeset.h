@@ -50,7 +50,7 @@ typedef enum WriteSetOperation
 	WRITESET_TABLE_ROWS = 'R',	/* u64 table_id, u32 count, rows: copy of existing rows; the origin has them */
 	WRITESET_TABLE_ACTIVATE = 'A',	/* u64 table_id, u64 row count: from here on it is replicated */
 	WRITESET_TABLE_FORGET = 'F',	/* u64 table_id: unreplicate(); the table stays as an ordinary one */
-	WRITESET_TABLE_SUSPEND = 'z',	/* u64 table_id, and what schema/single_tables/suspension.h says.  From log format 7 on */
+	WRITESET_TABLE_SUSPEND = 'z',	/* u64 table_id, and what schema/marked_tables/suspension.h says.  From log format 7 on */
 	WRITESET_TRUNCATE = 't',	/* u64 table_id, u8 flags */
 	WRITESET_SEQUENCE = 'S',	/* u64 table_id, u16 live column from 0, u64 value: how far the sequence of that column is */
 	WRITESET_NAMED_SEQUENCE = 'Q',	/* u64 0, text schema, name and owner, u64 value: how far a sequence of the one writer is.  From log format 3 on */
@@ -69,7 +69,7 @@ typedef enum WriteSetOperation
 	WRITESET_LARGE_OBJECT = 'B',	/* u64 its OID, and what log/rows/large_object_changes.h says.  From log format 4 on */
 	WRITESET_ANALYZE = 'a',		/* u64 0, text schema and name: a table to analyze.  From log format 4 on */
 	WRITESET_VACUUM = 'u',		/* u64 0, text schema and name: a table to vacuum.  From log format 6 on */
-	WRITESET_REINDEX = 'i',		/* u64 0, and what tables/reindex_queue.h says.  From log format 5 on */
+	WRITESET_REINDEX = 'i',		/* u64 0, and what tables/indexes/reindex_queue.h says.  From log format 5 on */
 	WRITESET_DATABASE_COMMAND = 'd',	/* u64 tag, and what schema/databases/database_record.h says.  From log format 5 on */
 	WRITESET_STREAM = 'm',		/* u64 0, and what log/markers/stream_operations.h says.  From log format 4 on */
 	WRITESET_NOTIFICATION = 'M',	/* u64 flags, text channel and payload: for the listeners of other nodes.  From log format 3 on */

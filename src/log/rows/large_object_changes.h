@@ -1,7 +1,7 @@
 /*
  * large_object_changes.h
  *	  Encodes large objects as WRITESET_LARGE_OBJECT operations: for the log, for the copy to
- *	  another node, and for checksums.  tables/large_object_apply.c reads them.
+ *	  another node, and for checksums.  tables/rows/large_object_apply.c reads them.
  *
  * An operation is u8 'B', u64 the object's OID, u8 LargeObjectStep, and then:
  *

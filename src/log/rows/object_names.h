@@ -6,7 +6,7 @@
  * So a new value must name an object that all nodes have.  If the object is later dropped on some
  * or all nodes, the value there becomes a meaningless number.  Such values are therefore ignored
  * when copies of a table are compared (writeset_row.h), and when a row is looked up
- * (tables/whole_row.h).
+ * (tables/rows/whole_row.h).
  *
  * Process: any with a database connection.
  */

@@ -88,11 +88,11 @@
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/subscriptions/subscriptions.h"
-#include "schema/single_tables/suspension.h"
+#include "schema/marked_tables/suspension.h"
 #include "tables/apply_internal.h"
-#include "tables/existing_copy.h"
-#include "tables/index_builder.h"
-#include "tables/own_indexes.h"
+#include "tables/indexes/index_builder.h"
+#include "tables/indexes/own_indexes.h"
+#include "tables/rows/existing_copy.h"
 #include "transaction/capture/effects/xid_floor.h"
 
 #define READY_POLL_MS 1000

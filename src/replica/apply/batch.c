@@ -27,9 +27,9 @@
 #include "replica/apply/parallel/parallel_apply.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
-#include "tables/index_builder.h"
-#include "tables/own_indexes.h"
-#include "tables/whole_row.h"
+#include "tables/indexes/index_builder.h"
+#include "tables/indexes/own_indexes.h"
+#include "tables/rows/whole_row.h"
 
 static MemoryContext entry_context = NULL;	/* reset after each entry */
 

@@ -23,13 +23,13 @@
 #include "schema/databases/database_changes.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/dump/schema_apply.h"
+#include "schema/marked_tables/suspension.h"
+#include "schema/marked_tables/table_history.h"
 #include "schema/replay/ddl_checked.h"
-#include "schema/single_tables/suspension.h"
-#include "schema/single_tables/table_history.h"
-#include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
-#include "tables/large_object_apply.h"
-#include "tables/reindex_queue.h"
+#include "tables/indexes/analyze_queue.h"
+#include "tables/indexes/reindex_queue.h"
+#include "tables/rows/large_object_apply.h"
 #include "transaction/capture/effects/xid_floor.h"
 
 /* ---- applying ---- */

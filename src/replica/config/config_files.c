@@ -34,7 +34,7 @@
 #include "replica/config/next_start.h"
 #include "replica/config/setting_meaning.h"
 #include "replica/config/stored_config.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/table_definition.h"
 
 #define RECEIVED_SETTING "quorumctl.stored_changes"	/* each change_id, between commas */
 #define DEFAULT_PREFIX "quorumctl.default_"	/* see write_setting(); settings.py has it too */

@@ -31,9 +31,9 @@
 #include "ipc/status/node_problems.h"
 #include "replica/health/findings.h"
 #include "replica/health/index_problems.h"
-#include "tables/index_damage.h"
-#include "tables/index_notes.h"
-#include "tables/name_conflicts.h"
+#include "tables/definitions/name_conflicts.h"
+#include "tables/indexes/index_damage.h"
+#include "tables/indexes/index_notes.h"
 
 /* Lists of OIDs. */
 typedef struct Findings

@@ -2,7 +2,7 @@
  * index_problems.h
  *	  Reports this node's unbuilt, invalid and outdated indexes as problems
  *	  (ipc/status/node_problems.h).  The same look reports the tables that have been set aside
- *	  (tables/name_conflicts.h).
+ *	  (tables/definitions/name_conflicts.h).
  */
 #ifndef QUORUM_INDEX_PROBLEMS_H
 #define QUORUM_INDEX_PROBLEMS_H

@@ -53,8 +53,8 @@
 #include "ipc/status/known_nodes.h"
 #include "replica/health/key_actions.h"
 #include "replica/health/orphans.h"
-#include "tables/removed_keys.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/table_definition.h"
+#include "tables/rows/removed_keys.h"
 
 #define PASS_INTERVAL_MS 1000
 #define SLICE_MS 50

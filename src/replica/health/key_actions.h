@@ -1,6 +1,6 @@
 /*
  * key_actions.h
- *	  Runs the actions of local foreign keys for the keys that apply has noted (tables/removed_keys.h).
+ *	  Runs the actions of local foreign keys for the keys that apply has noted (tables/rows/removed_keys.h).
  *
  * Process: the check worker, outside of a transaction.
  */

@@ -25,7 +25,7 @@
 #include "replica/resync/missed_ddl.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/dump/schema_rebuild.h"
-#include "tables/table_dependents.h"
+#include "tables/definitions/table_dependents.h"
 
 static List *listed;
 
@@ -42,7 +42,7 @@ list_table(Oid relid)
 {
 	FormerCopy *copy;
 
-	if (get_rel_name(relid) == NULL || !relation_is_single_table(relid))
+	if (get_rel_name(relid) == NULL || !relation_is_marked(relid))
 		return;
 	copy = palloc(sizeof(FormerCopy));
 	*copy = (FormerCopy) {replicated_table_by_relid(relid)->table_id, relid};

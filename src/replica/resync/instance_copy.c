@@ -24,7 +24,7 @@
 #include "schema/databases/database_stage.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/schema_copy.h"
-#include "tables/table_dependents.h"
+#include "tables/definitions/table_dependents.h"
 #include "transaction/remote/catalog_difference.h"
 
 /* The first attempt, one without the rows that are here, and one without the definitions. */

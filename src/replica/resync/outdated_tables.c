@@ -2,7 +2,7 @@
  * outdated_tables.c
  *	  Marked tables that differ from the donor's after its history has been replayed.
  *
- * Such a table is unregistered, renamed and altered (tables/table_conform.h), and then registered again.  It
+ * Such a table is unregistered, renamed and altered (tables/definitions/table_conform.h), and then registered again.  It
  * keeps its OID, and so its local objects.
  *
  * Process: apply worker, in the transaction of a resync.  Locks: the caller's ACCESS EXCLUSIVE on the table.
@@ -19,8 +19,8 @@
 #include "replica/resync/snapshot_internal.h"
 #include "schema/common/schema_tables.h"
 #include "tables/apply_internal.h"
-#include "tables/name_conflicts.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/name_conflicts.h"
+#include "tables/definitions/table_definition.h"
 
 #define PASSING_NAME "quorum_outdated_%u"
 

@@ -54,9 +54,9 @@
 #include "replica/resync/resync.h"
 #include "replica/resync/snapshot.h"
 #include "schema/databases/database_job.h"
-#include "schema/single_tables/suspension.h"
-#include "tables/existing_copy.h"
-#include "tables/table_dependents.h"
+#include "schema/marked_tables/suspension.h"
+#include "tables/definitions/table_dependents.h"
+#include "tables/rows/existing_copy.h"
 
 #define ANNOUNCE_MS (2 * REPORT_FRESH_MS)
 #define MOST_DOUBLINGS 6		/* of quorum.resync_after, between failed attempts */

@@ -9,7 +9,7 @@
 #include "postgres.h"
 
 #include "replica/resync/snapshot_internal.h"
-#include "tables/large_object_apply.h"
+#include "tables/rows/large_object_apply.h"
 
 /* Returns the number of objects that begin in the frame. */
 static uint64

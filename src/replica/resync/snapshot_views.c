@@ -15,8 +15,8 @@
 #include "schema/dump/copy_steps.h"
 #include "schema/relations/view_changes.h"
 #include "schema/relations/view_rows.h"
-#include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
+#include "tables/indexes/analyze_queue.h"
 
 /* As of the snapshot.  Local ones are left out, even if a replicated view has the same name here. */
 static const char views_query[] =

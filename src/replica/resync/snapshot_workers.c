@@ -34,8 +34,8 @@
 #include "base/util/worker_step.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/dump/copy_steps.h"
-#include "tables/analyze_queue.h"
 #include "tables/apply_internal.h"
+#include "tables/indexes/analyze_queue.h"
 
 #define EXIT_POLL_MS 100
 

@@ -29,7 +29,7 @@
 #include "replica/verify/repair_file.h"
 #include "replica/verify/visit_schedule.h"
 #include "tables/apply_internal.h"
-#include "tables/own_indexes.h"
+#include "tables/indexes/own_indexes.h"
 
 static uint32
 own_node_id(void)

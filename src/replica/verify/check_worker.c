@@ -66,8 +66,8 @@
 #include "replica/verify/type_stability.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/visit_schedule.h"
-#include "tables/index_builder.h"
-#include "tables/index_damage.h"
+#include "tables/indexes/index_builder.h"
+#include "tables/indexes/index_damage.h"
 #include "transaction/capture/capture.h"
 
 #define HOLD_PATIENCE_MS 30000	/* for the other node to come and take the snapshot, unless another job comes first */

@@ -81,7 +81,7 @@ static List *marked_tables;
 static void
 note_marked_table(Oid relid)
 {
-	if (relation_is_single_table(relid) && get_rel_namespace(relid) != get_namespace_oid("quorum", false))
+	if (relation_is_marked(relid) && get_rel_namespace(relid) != get_namespace_oid("quorum", false))
 		marked_tables = lappend_oid(marked_tables, relid);
 }
 

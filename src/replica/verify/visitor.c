@@ -29,8 +29,8 @@
 #include "replica/health/index_problems.h"
 #include "replica/health/stray_privileges.h"
 #include "replica/verify/check_worker.h"
-#include "tables/index_builder.h"
-#include "tables/index_notes.h"
+#include "tables/indexes/index_builder.h"
+#include "tables/indexes/index_notes.h"
 
 #define STEP_TIMEOUT_MS 10000
 

@@ -22,7 +22,7 @@
 #include "schema/common/ddl_targets.h"
 #include "schema/common/exact_expressions.h"
 #include "schema/dump/script_details.h"
-#include "schema/single_tables/table_history.h"
+#include "schema/marked_tables/table_history.h"
 #include "schema/statements/ddl_replay.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -58,7 +58,7 @@
 #include "schema/statements/statement_kinds.h"
 #include "schema/types/type_oids.h"
 #include "tables/apply_internal.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/table_definition.h"
 
 /* ---- scripts ---- */
 

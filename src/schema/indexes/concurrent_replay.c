@@ -50,8 +50,8 @@
 #include "schema/indexes/concurrently.h"
 #include "schema/indexes/referenced_indexes.h"
 #include "tables/apply_internal.h"
-#include "tables/stand_in_indexes.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/table_definition.h"
+#include "tables/indexes/stand_in_indexes.h"
 #include "transaction/sessions/writer.h"
 
 /*

@@ -100,7 +100,7 @@ maintenance_scope_end(void)
 void
 maintenance_scope_note_key(void)
 {
-	if (statement_depth == 0 || ddl_effects_of_single_table())
+	if (statement_depth == 0 || ddl_effects_of_marked_table())
 		return;
 	has_key_in = LOCAL_XID(MyProc);
 	mark(true);

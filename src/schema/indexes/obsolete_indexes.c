@@ -1,6 +1,6 @@
 /*
  * obsolete_indexes.c
- *	  Drops stand-ins (tables/stand_in_indexes.h) and leftovers (base/catalog/invalid_indexes.h) before
+ *	  Drops stand-ins (tables/indexes/stand_in_indexes.h) and leftovers (base/catalog/invalid_indexes.h) before
  *	  a statement that recreates or adopts the indexes of their table.
  *
  * Recreating one can fail on this node alone, as for lower(c) when c becomes an integer.  One that a
@@ -26,7 +26,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "schema/indexes/obsolete_indexes.h"
-#include "tables/stand_in_indexes.h"
+#include "tables/indexes/stand_in_indexes.h"
 
 /* The index of a partition cannot be dropped once it is attached. */
 static List *

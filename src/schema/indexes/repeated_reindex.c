@@ -1,6 +1,6 @@
 /*
  * repeated_reindex.c
- *	  Logs a REINDEX or a refresh of a collation version, for tables/reindex_queue.h.
+ *	  Logs a REINDEX or a refresh of a collation version, for tables/indexes/reindex_queue.h.
  *
  * The contents of an index are each node's own.  But what makes an operator rebuild one, such as
  * bloat or a new C library, concerns all nodes.  The statement is logged once it has succeeded, so
@@ -29,7 +29,7 @@
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "schema/indexes/repeated_reindex.h"
-#include "tables/reindex_queue.h"
+#include "tables/indexes/reindex_queue.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/effects/analyzed_tables.h"
 #include "transaction/capture/rows/written_tables.h"

@@ -44,8 +44,8 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/node/shmem.h"
-#include "base/node/worker_type.h"
 #include "base/node/snapshot_progress.h"
+#include "base/node/worker_type.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/lock_timer.h"
@@ -57,8 +57,8 @@
 #include "schema/common/ddl_effects.h"
 #include "schema/locks/held_tables.h"
 #include "schema/locks/remote_waits.h"
-#include "tables/index_builder.h"
-#include "tables/table_dependents.h"
+#include "tables/definitions/table_dependents.h"
+#include "tables/indexes/index_builder.h"
 #include "transaction/capture/capture.h"
 
 #define HOLDER_CHECK_MS 500		/* how often a wait looks for a deadlock across nodes */
@@ -258,7 +258,7 @@ lock_table(const HeldTable *table)
 
 		if (!OidIsValid(relid))
 			return;				/* not created here yet, or already dropped */
-		is_patient = table->is_being_marked || relation_is_single_table(relid);
+		is_patient = table->is_being_marked || relation_is_marked(relid);
 		lock_with_grace_period(relid, table->mode);
 
 		/* The table may have been renamed or replaced during the wait. If so, try again. */
@@ -405,7 +405,7 @@ await_holders(const HeldTable *tables, int count)
 	for (int i = 0; i < count; i++)
 	{
 		Oid			relid = get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true));
-		bool		is_marked = relation_is_single_table(relid);
+		bool		is_marked = relation_is_marked(relid);
 		List	   *relids = list_make1_oid(relid);
 		ListCell   *cell;
 

@@ -30,7 +30,7 @@
 #include "schema/relations/ddl_models.h"
 #include "schema/relations/like_copies.h"
 #include "schema/replay/ddl_run.h"
-#include "tables/table_definition.h"
+#include "tables/definitions/table_definition.h"
 
 static char *
 model_name(int clause_number)

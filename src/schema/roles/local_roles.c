@@ -36,7 +36,7 @@
 #include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
 #include "schema/roles/local_roles.h"
-#include "tables/large_object_apply.h"
+#include "tables/rows/large_object_apply.h"
 
 /*
  * Is each role without a label one of the cluster's?  That holds from the first commit that brings the

@@ -150,7 +150,7 @@ lock_types_of_columns(Oid relid)
 	ListCell   *cell;
 
 	if (get_rel_relkind(relid) == RELKIND_INDEX ||
-		!(relation_has_replicated_schema(relid) || relation_is_single_table(relid)))
+		!(relation_has_replicated_schema(relid) || relation_is_marked(relid)))
 		return;
 	relation = relation_open(relid, AccessShareLock);
 	foreach(cell, composites_of_columns(relation))

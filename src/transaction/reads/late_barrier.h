@@ -2,7 +2,7 @@
  * late_barrier.h
  *	  The read barrier of a statement that turns out to read a replicated table after it has begun.
  *
- * Where only single tables are replicated, a statement that names none of them starts without a
+ * Where only marked tables are replicated, a statement that names none of them starts without a
  * barrier, so that local work needs no quorum.  If a VOLATILE function or a trigger then reads one, it
  * waits at that point.  In any set-up, so does code that runs before the statement's plan does: for the
  * parser, the planner or a parameter.

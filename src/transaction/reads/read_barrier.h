@@ -30,7 +30,7 @@ extern bool replicated_data_exists(void);
 
 extern void read_scope_begin_statement(void);
 
-/* Are only single tables replicated, so that a statement may start without a barrier (late_barrier.h)? */
+/* Are only marked tables replicated, so that a statement may start without a barrier (late_barrier.h)? */
 extern bool barrier_is_deferred(void);
 
 /* The one place that decides what a query that is about to start has to see. */

@@ -30,7 +30,7 @@ my $leader = $cluster->wait_for_leader;
 my ($follower, $other) = $cluster->followers;
 my $streams = NodeStreams->new($cluster);
 
-# ---- single tables ----
+# ---- marked tables ----
 
 $leader->sql(q{
 	CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'original');

@@ -249,7 +249,7 @@ like($messages, qr/ERROR:\s+55000.*definitions do not match.*public\.t\.v/s, 'an
 
 $cluster->cleanup;
 
-# ---- Single tables beside a replicated schema
+# ---- Marked tables beside a replicated schema
 
 $cluster = QuorumCluster->new(nodes => ['m1'], conf => 'quorum.commit_timeout = 120s');
 my $m1 = $cluster->wait_for_leader;

@@ -91,13 +91,13 @@ QuorumCluster::wait_until('the node to resume', sub { $node->sql('SELECT quorum.
 is(says($node, qr/^$/), 't', 'the node resumes when the rows are back');
 is($node->sql('TABLE t'), 2, 'and has caught up');
 
-# ---- single tables leave no trace but their triggers
+# ---- marked tables leave no trace but their triggers
 $leader->sql(q{SELECT quorum.unreplicate_database(); CREATE TABLE single (id int PRIMARY KEY); SELECT quorum.replicate('single')},
 	timeout => 60);
 $cluster->wait_applied;
 $node->without_apply(sub {
 	$node->sql("$override; $delete");
-	is(refuses($node, 'INSERT INTO single VALUES (1)'), '25006', 'a single table takes no writes either');
+	is(refuses($node, 'INSERT INTO single VALUES (1)'), '25006', 'a marked table takes no writes either');
 });
 is(says($node, qr/damaged: quorum.replicated_table lacks/), 'f', 'and the node reports it');
 $node->sql('SELECT quorum.leave_cluster(force => true)', timeout => 60);

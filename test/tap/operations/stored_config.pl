@@ -250,12 +250,12 @@ if (QuorumCluster::is_long_run())
 }
 $_->stop foreach $n1, $n2, $n3, $n4, $witness;
 
-# ---- With single tables, members do not trust each other that far.
+# ---- With marked tables, members do not trust each other that far.
 my ($s1, $s2) = map { $cluster->add_instance($_) } 's1', 's2';
 $s1->sql(sprintf(q{SELECT quorum.create_cluster('s1', '%s')}, $s1->peer_conninfo));
 $cluster->join_node($s2, $s1);
 shows($s1, 'SELECT log_format >= 5 FROM quorum.status', 't', 'has the log format');
-$s1->refuses("single tables: $_", $_, '55000', qr/only while the whole database/)
+$s1->refuses("marked tables: $_", $_, '55000', qr/only while the whole database/)
   foreach setting('app.a', 1), rule('a', 'local all a trust'), q{SELECT quorum.check_config('setting', 'app.a', '1')};
 ok(run_log([ 'quorumctl', 'config', '-d', $s1->peer_conninfo(user => $s1->sql('SELECT current_user')), 'lock_timeout', '7min' ]),
 	'quorumctl config uses ALTER SYSTEM');

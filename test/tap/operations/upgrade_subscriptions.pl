@@ -26,7 +26,7 @@ sub rows_keep_arriving
 	return pass("rows arrive $when");
 }
 
-# ---- a rolling upgrade of a cluster that replicates single tables
+# ---- a rolling upgrade of a cluster that replicates marked tables
 
 my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension, conf => $conf);
 $released->install($_) foreach $cluster->nodes;

@@ -13,7 +13,7 @@ use Test::More;
 my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 
-# ---- a single table, whose composite type each node has created itself
+# ---- a marked table, whose composite type each node has created itself
 $_->sql('CREATE TYPE pair AS (' . ($_ == $n1 ? 'a text, b text' : 'b text, a text') . ')') foreach $cluster->nodes;
 $n1->sql('CREATE TABLE pairs (id int PRIMARY KEY, p pair)');
 like($n1->query(q{SELECT quorum.replicate('pairs')})->{stderr}, qr/Type public.pair is made of/,

@@ -36,7 +36,7 @@ $origin->sql(q{SET ROLE app; CREATE TABLE single (id int PRIMARY KEY); RESET ROL
 foreach my $case ([ app => 1 ], [ NONE => 3 ])
 {
 	my ($role, $id) = @$case;
-	is(errors_of("SET ROLE $role; " . load_without_triggers('single', $id)), '', "role $role disables all triggers of a single table");
+	is(errors_of("SET ROLE $role; " . load_without_triggers('single', $id)), '', "role $role disables all triggers of a marked table");
 	is(on_replica('SELECT sum(id) FROM single'), 2 * $id + 1, 'and its rows are replicated');
 }
 

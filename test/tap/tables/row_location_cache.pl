@@ -1,4 +1,4 @@
-# A follower tries the place where it found a row last time, before it asks the index (src/tables/quick_update.c).  Here rows are deleted, moved or given
+# A follower tries the place where it found a row last time, before it asks the index (src/tables/rows/quick_update.c).  Here rows are deleted, moved or given
 # another key, and other rows take their places.  Each update must still reach its own row.
 use strict;
 use warnings;

@@ -23,7 +23,7 @@ sub beside
 	return substr($session->query('COMMIT'), 0, 5);
 }
 
-# ---- single tables
+# ---- marked tables
 
 $leader->sql(q{
 	CREATE TABLE single (id int PRIMARY KEY, v regclass UNIQUE); CREATE INDEX plain ON single (v, id);

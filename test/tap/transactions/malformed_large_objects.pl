@@ -12,7 +12,7 @@ my ($node) = QuorumCluster->new(setup => 'tables', nodes => 1, form => 0)->nodes
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build_module('apply_large_object', '-Wl,-Bsymbolic', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",
-	map { "$sources/$_.c" } qw(tables/large_object_apply log/rows/large_object_changes log/entries/writeset
+	map { "$sources/$_.c" } qw(tables/rows/large_object_apply log/rows/large_object_changes log/entries/writeset
 		log/entries/certifier log/entries/table_uses base/util/compat base/util/compat_settings));
 my $client = WireClient->new($node);
 $client->value("CREATE FUNCTION apply_large_object(bytea) RETURNS void LANGUAGE c STRICT AS '$module';

@@ -30,7 +30,7 @@
 #include "replica/apply/errors/key_compression.h"
 #include "replica/apply/locks/lock_checks.h"
 #include "tables/current_entry.h"
-#include "tables/own_indexes.h"
+#include "tables/indexes/own_indexes.h"
 #include "transaction/sessions/writer.h"
 
 #define MAX_ATTEMPTS 3

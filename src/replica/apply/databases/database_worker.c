@@ -39,7 +39,7 @@
 #include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
-#include "tables/own_indexes.h"
+#include "tables/indexes/own_indexes.h"
 
 static void
 transaction_callback(XactEvent event, void *argument)

@@ -23,7 +23,7 @@
 #include "replica/apply/locks/lock_checks.h"
 #include "replica/apply/streaming/streaming_apply.h"
 #include "tables/apply_internal.h"
-#include "tables/index_builder.h"
+#include "tables/indexes/index_builder.h"
 
 #define MOST_EXITS 3			/* of workers in a row, before that counts as the entry's fault */
 #define LONG_ROUND_MS 200		/* the applied index advances only when a round has ended */

@@ -22,7 +22,7 @@
 #include "replica/apply/locks/lock_checks.h"
 #include "replica/apply/streaming/streaming_apply.h"
 #include "tables/current_entry.h"
-#include "tables/index_builder.h"
+#include "tables/indexes/index_builder.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
 #define LOOK_EVERY_CHECKS 100	/* so that quorum.nodes shows the blocker in the grace period */

@@ -56,7 +56,7 @@
 #include "replica/apply/streaming/streaming_apply.h"
 #include "schema/locks/remote_waits.h"
 #include "tables/current_entry.h"
-#include "tables/index_builder.h"
+#include "tables/indexes/index_builder.h"
 #include "transaction/sessions/session_signal.h"
 
 #define SILENT_CLIENT_MS 500

@@ -28,7 +28,7 @@
 #include "log/rows/object_names.h"
 #include "log/rows/type_parts.h"
 #include "replica/apply/parallel/bucket_rules.h"
-#include "tables/removed_keys.h"
+#include "tables/rows/removed_keys.h"
 
 /*
  * The base types, operator families and index methods of pgvector and pg_trgm read no table.  Ask only

@@ -16,7 +16,7 @@
 #include "replica/apply/parallel/parallel_apply.h"
 #include "replica/apply/parallel/parallel_batch.h"
 #include "tables/current_entry.h"
-#include "tables/own_indexes.h"
+#include "tables/indexes/own_indexes.h"
 
 /*
  * The workers rely on internals of the server.  Add a major version only after

@@ -33,8 +33,8 @@
 #include "replica/apply/locks/lock_checks.h"
 #include "replica/apply/parallel/parallel_worker.h"
 #include "tables/apply_internal.h"
-#include "tables/own_indexes.h"
-#include "tables/whole_row.h"
+#include "tables/indexes/own_indexes.h"
+#include "tables/rows/whole_row.h"
 
 typedef void (*ChangeAction) (WriteSetReader *reader, WriteSetOperation operation, uint64 table_id);
 

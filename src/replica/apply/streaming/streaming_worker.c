@@ -65,8 +65,8 @@
 #include "schema/databases/database_extension.h"
 #include "tables/apply_internal.h"
 #include "tables/current_entry.h"
-#include "tables/index_builder.h"
-#include "tables/own_indexes.h"
+#include "tables/indexes/index_builder.h"
+#include "tables/indexes/own_indexes.h"
 #include "transaction/sessions/writer.h"
 
 /*

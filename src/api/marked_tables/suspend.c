@@ -1,0 +1,162 @@
+/*
+ * suspend.c
+ *	  quorum.suspend_tables() and quorum.resume_tables().  schema/marked_tables/suspension.h has the design.
+ *
+ * Process: client backend.  Both are changes of the caller's transaction, so an interruption leaves nothing.
+ *
+ * Locks: ACCESS EXCLUSIVE on the tables; a suspension takes them on all nodes, as a migration does.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "storage/lmgr.h"
+
+#include "api/marked_tables/replicate.h"
+#include "api/marked_tables/table_check.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
+#include "base/node/log_format.h"
+#include "base/util/internal_query.h"
+#include "replica/subscriptions/subscriptions.h"
+#include "schema/locks/cluster_locks.h"
+#include "schema/locks/ddl_locks.h"
+#include "schema/marked_tables/suspension.h"
+#include "transaction/capture/capture.h"
+#include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/reads/read_barrier.h"
+#include "transaction/remote/node_check.h"
+#include "transaction/sessions/may_write.h"
+
+PG_FUNCTION_INFO_V1(quorum_suspend_tables);
+PG_FUNCTION_INFO_V1(quorum_resume_tables);
+
+/*
+ * The suspended tables, and the local ones that they reference.  The argument is a condition on the
+ * foreign key `k`.
+ */
+#define RESUMED_RELIDS \
+	"WITH RECURSIVE resumed (oid) AS (" SUSPENDED_RELIDS " UNION SELECT confrelid" \
+	" FROM resumed JOIN pg_constraint AS k ON conrelid = resumed.oid AND contype = 'f'" \
+	" WHERE confrelid NOT IN (SELECT relation FROM quorum.replicated_table) AND %s)" \
+	" SELECT oid FROM resumed ORDER BY 1"
+
+/* The referenced table was created after the suspension.  OIDs wrap around. */
+#define REFERENCES_NEW_TABLE \
+	"EXISTS (SELECT FROM quorum.suspended_table WHERE (confrelid::int8 - newest_oid::int8) & 2147483648 = 0)"
+
+/* The call may follow its counterpart on another node at once, so this node catches up first. */
+static void
+begin_call(const char *function)
+{
+	NodeIdentity identity;
+	uint64		read_index;
+
+	require_membership(&identity);
+	gate_check_may_write();
+	require_log_format(LOG_FORMAT_SUSPENSION, psprintf("does not support %s", function));
+	if (!read_wait_for_quorum(READ_CHOSEN, &read_index))
+		report_no_linearizable_read();
+}
+
+static List *
+marked_tables_of_users(void)
+{
+	List	   *relids = internal_query_oids("SELECT c.oid FROM quorum.replicated_table JOIN pg_class AS c"
+											 " ON c.oid = relation WHERE relnamespace <> 'quorum'::regnamespace ORDER BY 1");
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		if (!relation_is_marked(lfirst_oid(cell)))
+			relids = foreach_delete_current(relids, cell);
+	return relids;
+}
+
+static void
+lock_on_all_nodes(const List *relids)
+{
+	List	   *locks = NIL;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		TableLock  *lock = palloc(sizeof(TableLock));
+
+		*lock = (TableLock) {lfirst_oid(cell), AccessExclusiveLock};
+		locks = lappend(locks, lock);
+	}
+	cluster_locks_await_holders(locks, false);
+	cluster_locks_take(locks);
+	foreach(cell, relids)
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+}
+
+static void
+suspend_table(Oid relid)
+{
+	uint64		table_id = replicated_table_by_relid(relid)->table_id;
+	StringInfoData operation;
+	CatalogBracket bracket;
+
+	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
+	suspension_begin(&operation, relid);
+	catalog_bracket_close(&bracket);
+	capture_add_control(operation.data, operation.len, table_id, relid);
+}
+
+Datum
+quorum_suspend_tables(PG_FUNCTION_ARGS)
+{
+	List	   *relids;
+	ListCell   *cell;
+
+	begin_call("quorum.suspend_tables()");
+	relids = marked_tables_of_users();
+	if (relids == NIL)
+	{
+		ereport(NOTICE, (errmsg("there is no marked table to suspend")));
+		PG_RETURN_VOID();
+	}
+	foreach(cell, relids)
+		check_caller_may_replicate(lfirst_oid(cell));
+	require_extension_on_members("1.5", "quorum.suspend_tables()");
+	lock_on_all_nodes(relids);
+	if (!equal(relids, marked_tables_of_users()))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to concurrent DDL"),
+				 errdetail("Another transaction has changed which tables are marked."),
+				 errhint("Retry the transaction.")));
+	foreach(cell, relids)
+		suspend_table(lfirst_oid(cell));
+	foreach(cell, relids)
+		check_no_replicated_dependents(lfirst_oid(cell));
+	subscriptions_require_replicated_tables();
+	PG_RETURN_VOID();
+}
+
+Datum
+quorum_resume_tables(PG_FUNCTION_ARGS)
+{
+	Marking		marking = {.resumes = true};
+	CatalogBracket bracket;
+
+	if (PG_ARGISNULL(0))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("argument of quorum.resume_tables() must not be null")));
+	marking.overwrite = PG_GETARG_BOOL(0);
+	begin_call("quorum.resume_tables()");
+	if (!suspended_tables_exist())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("no table is suspended on this node"),
+				 errhint("See quorum.tables. A node that has joined after quorum.suspend_tables() cannot resume the tables.")));
+
+	/* An older local table has each server's own rows, and `overwrite` was not meant for those. */
+	replicate_together(internal_query_oids(psprintf(RESUMED_RELIDS, marking.overwrite ? REFERENCES_NEW_TABLE : "true")),
+					   &marking);
+	catalog_bracket_open(&bracket);
+	suspension_end(&marking);
+	catalog_bracket_close(&bracket);
+	PG_RETURN_VOID();
+}

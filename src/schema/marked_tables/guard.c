@@ -1,0 +1,357 @@
+/*
+ * guard.c
+ *	  Refuses DDL that would let a marked table differ between the nodes.  Process: client backend.
+ *
+ * The shared parts of a marked table are the same on all nodes because only the log may change them.  A
+ * statement that does so and is not being replicated (table_ddl.h) is refused with 0A000.  That includes
+ * those that reach the table indirectly, by CASCADE or by inheritance.
+ *
+ * Must never stand in the way of the apply worker.  Locks: those that the statement is about to take itself, and none on a table that is replicated already; ACCESS EXCLUSIVE
+ * on a schema that gets another name.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/indexing.h"
+#include "catalog/namespace.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
+#include "catalog/pg_index.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_trigger.h"
+#include "commands/extension.h"
+#include "commands/trigger.h"
+#include "miscadmin.h"
+#include "nodes/parsenodes.h"
+#include "storage/lmgr.h"
+#include "tcop/utility.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "base/catalog/invalid_indexes.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
+#include "base/node/config.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/hook_call.h"
+#include "schema/common/ddl_effects.h"
+#include "schema/marked_tables/restore_guard.h"
+#include "schema/marked_tables/table_ddl.h"
+#include "transaction/capture/capture.h"
+
+#define UNREPLICATE_HINT "Call quorum.unreplicate() first, or replicate the whole schema with quorum.replicate_schema()."
+#define CASCADE_HINT "First change the table on all nodes, with ALTER TABLE, DROP INDEX or DROP TABLE ... CASCADE."
+#define MOVE_HINT "Create a new schema on every node, and move the table with ALTER TABLE ... SET SCHEMA."
+
+/* A marked table that the running statement would change on this node alone. */
+static bool
+is_active(Oid relid)
+{
+	return !ddl_effects_of_marked_table() && relation_is_marked(relid);
+}
+
+static void
+refuse(Oid relid, const char *what, const char *hint)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("cannot %s replicated table \"%s\"", what, get_rel_name(relid)),
+			 errdetail("The definition of a replicated table must be the same on all nodes."),
+			 errhint("%s", hint)));
+}
+
+static Oid
+relation_of(const RangeVar *relation)
+{
+	return relation == NULL ? InvalidOid : RangeVarGetRelid(relation, NoLock, true);
+}
+
+/*
+ * The same, and locked as the statement is about to lock it: else the table might be on its way to be replicated, and the statement would wait for that behind this
+ * guard.  One that is replicated already is not waited for, and whoever may not change it gets no lock.
+ */
+static Oid
+relation_to_change(const RangeVar *relation, LOCKMODE lock_mode)
+{
+	Oid			relid = relation_of(relation);
+	char		kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
+
+	if ((kind != RELKIND_RELATION && kind != RELKIND_COMPOSITE_TYPE) || is_active(relid) || relation_has_replicated_schema(relid) ||
+		!owns_table(GetUserId(), relid))
+		return relid;
+	return RangeVarGetRelid(relation, lock_mode, true);
+}
+
+/* A child of a replicated table would hold rows that a scan of it returns, but that are not replicated. */
+static void
+check_parent(Oid relid)
+{
+	if (is_active(relid))
+		refuse(relid, "inherit from", UNREPLICATE_HINT);
+}
+
+/* Statements on the parent would change it, too. */
+static void
+check_partition(Oid relid)
+{
+	if (is_active(relid))
+		refuse(relid, "attach as a partition the", UNREPLICATE_HINT);
+}
+
+static void
+check_alter_table(const AlterTableStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->cmds)
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		if (command->subtype == AT_AddInherit)
+			check_parent(relation_to_change((RangeVar *) command->def, ShareUpdateExclusiveLock));
+		if (command->subtype == AT_AttachPartition)
+			check_partition(relation_to_change(castNode(PartitionCmd, command->def)->name, AccessExclusiveLock));
+	}
+}
+
+static void
+check_create_table(const CreateStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->inhRelations)
+		check_parent(relation_to_change(lfirst_node(RangeVar, cell), ShareUpdateExclusiveLock));
+}
+
+static char *schema_to_search = NULL;
+static Oid	table_in_schema = InvalidOid;
+
+static void
+note_if_in_schema(Oid relid)
+{
+	char	   *schema_name = get_namespace_name(get_rel_namespace(relid));
+
+	if (schema_name != NULL && strcmp(schema_name, schema_to_search) == 0 && is_active(relid))
+		table_in_schema = relid;
+}
+
+/* Its tables would have other names than elsewhere. */
+static void
+check_schema(char *name)
+{
+	Oid			schema = get_namespace_oid(name, true);
+
+	if (OidIsValid(schema) && owns_schema(GetUserId(), schema))
+		LockDatabaseObject(NamespaceRelationId, schema, 0, AccessExclusiveLock);	/* quorum.replicate() may be under way for one of its tables */
+	schema_to_search = name;
+	table_in_schema = InvalidOid;
+	replicated_tables_visit(note_if_in_schema);
+	if (OidIsValid(table_in_schema))
+		refuse(table_in_schema, "rename the schema of", MOVE_HINT);
+}
+
+/* The remains of a failed CREATE UNIQUE INDEX CONCURRENTLY are unknown elsewhere: valid, it would refuse here what the others take. */
+static void
+check_reindex(const ReindexStmt *statement)
+{
+	Oid			index = statement->kind == REINDEX_OBJECT_INDEX ? relation_of(statement->relation) : InvalidOid;
+	HeapTuple	tuple = OidIsValid(index) ? SearchSysCache1(INDEXRELID, ObjectIdGetDatum(index)) : NULL;
+	Form_pg_index form;
+	Oid			relid;
+	bool		is_unknown_elsewhere;
+
+	if (!HeapTupleIsValid(tuple))
+		return;
+	form = (Form_pg_index) GETSTRUCT(tuple);
+	relid = form->indrelid;
+	is_unknown_elsewhere = form->indisunique && !form->indisvalid && !unique_index_is_invalidated(form);
+	ReleaseSysCache(tuple);
+	if (is_unknown_elsewhere && !is_active(relid) && owns_table(GetUserId(), relid))
+		LockRelationOid(relid, ShareUpdateExclusiveLock);	/* as in relation_to_change() */
+	if (is_unknown_elsewhere && is_active(relid))
+		refuse(relid, "make valid a unique index of", "Drop the index, and create it again.");
+}
+
+/* A statement that is being replicated does not get here: is_active() is false while it runs. */
+static void
+check_named_tables(Node *node)
+{
+	TableStatement statement = table_statement_classify(node);
+	ListCell   *cell;
+
+	/* On a standby, the server refuses all of these itself. */
+	if (statement.scope == TABLE_LOCAL || RecoveryInProgress())
+		return;
+	foreach(cell, statement.names)
+	{
+		Oid			named = relation_to_change(lfirst(cell), statement.lock_mode);
+		Oid			relid = marked_table_of(named);
+		const char *hint = statement.hint != NULL ? statement.hint : UNREPLICATE_HINT;
+
+		if (relation_is_frozen(named))
+			report_suspended_table(named);
+
+		/* The server's own error takes precedence if the user may not drop the table. */
+		if (!is_active(relid) || (IsA(node, DropStmt) && !owns_table(GetUserId(), relid)))
+			continue;
+		if (statement.scope == TABLE_SHARED)
+			hint = creating_extension ? "An extension's script runs on one node only." : table_ddl_obstacle(&statement);
+		else if (IsA(node, DropStmt) && restore_is_guarded())
+			hint = "Leave the marked tables out of the restore.";
+		if (hint == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("could not serialize access due to concurrent DDL"),
+					 errdetail("Table \"%s\" became replicated while the statement waited.", get_rel_name(relid)),
+					 errhint("Retry the transaction.")));
+		refuse(relid, statement.action, hint);
+	}
+}
+
+static void
+check_statement(Node *statement)
+{
+	check_named_tables(statement);
+	if (IsA(statement, AlterTableStmt))
+		check_alter_table((AlterTableStmt *) statement);
+	else if (IsA(statement, CreateStmt))
+		check_create_table((CreateStmt *) statement);
+	else if (IsA(statement, RenameStmt) && ((RenameStmt *) statement)->renameType == OBJECT_SCHEMA)
+		check_schema(((RenameStmt *) statement)->subname);
+	else if (IsA(statement, ReindexStmt))
+		check_reindex((ReindexStmt *) statement);
+}
+
+/* The names that check_statement() looks at, unless the statement takes them away: the hooks below see that. */
+static List *
+lasting_names(Node *node)
+{
+	TableStatement statement = table_statement_classify(node);
+	ObjectType	renamed = IsA(node, RenameStmt) ? ((RenameStmt *) node)->renameType : OBJECT_COLUMN;
+	List	   *names = statement.scope != TABLE_LOCAL ? statement.names : NIL;
+	ListCell   *cell;
+
+	if (IsA(node, DropStmt) || IsA(node, AlterObjectSchemaStmt) || renamed == OBJECT_TABLE || renamed == OBJECT_INDEX)
+		return NIL;
+	if (IsA(node, CreateStmt))
+		return ((CreateStmt *) node)->inhRelations;
+	foreach(cell, IsA(node, AlterTableStmt) ? ((AlterTableStmt *) node)->cmds : NIL)
+	{
+		AlterTableCmd *command = lfirst_node(AlterTableCmd, cell);
+
+		if (command->subtype == AT_AddInherit)
+			names = lappend(names, command->def);
+		if (command->subtype == AT_AttachPartition)
+			names = lappend(names, castNode(PartitionCmd, command->def)->name);
+	}
+	return names;
+}
+
+static List *
+relations_of(const List *names)
+{
+	List	   *relids = NIL;
+	ListCell   *cell;
+
+	foreach(cell, names)
+		relids = lappend_oid(relids, relation_of(lfirst_node(RangeVar, cell)));
+	return relids;
+}
+
+/*
+ * A name cannot be locked.  So another node's table can arrive under it after our check, and before the
+ * server looks it up.  The statement has locked what it has found, and is then checked again.
+ */
+void
+guard_utility(UtilityCall *call)
+{
+	Node	   *statement = call->statement->utilityStmt;
+	List	   *names = NIL;
+	List	   *checked = NIL;
+
+	if (!am_apply_worker && IsTransactionState())
+	{
+		names = lasting_names(statement);
+		checked = relations_of(names);
+		check_statement(statement);
+	}
+	utility_goes_on(call);
+	if (!equal(checked, relations_of(names)))
+		check_statement(statement);
+	if (quorum_ddl == DDL_LOCAL && !am_apply_worker && IsTransactionState() && !IsA(statement, TransactionStmt))
+		upgrade_session_note_if_locked();
+}
+
+/* The table whose capture or TRUNCATE trigger this is; InvalidOid if it is another trigger. */
+static Oid
+table_of_our_trigger(Oid trigger_oid)
+{
+	Relation	triggers = table_open(TriggerRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	Oid			relid = InvalidOid;
+
+	ScanKeyInit(&key, Anum_pg_trigger_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(trigger_oid));
+	scan = systable_beginscan(triggers, TriggerOidIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+	{
+		Form_pg_trigger form = (Form_pg_trigger) GETSTRUCT(tuple);
+
+		if (strcmp(NameStr(form->tgname), CAPTURE_TRIGGER_NAME) == 0 ||
+			strcmp(NameStr(form->tgname), TRUNCATE_TRIGGER_NAME) == 0)
+			relid = form->tgrelid;
+	}
+	systable_endscan(scan);
+	table_close(triggers, AccessShareLock);
+	return relid;
+}
+
+/* By DROP FUNCTION ... CASCADE, say. */
+static Oid
+table_of_constraint(Oid constraint)
+{
+	HeapTuple	tuple = SearchSysCache1(CONSTROID, ObjectIdGetDatum(constraint));
+	Oid			table;
+
+	if (!HeapTupleIsValid(tuple))
+		return InvalidOid;
+	table = ((Form_pg_constraint) GETSTRUCT(tuple))->conrelid;
+	ReleaseSysCache(tuple);
+	return table;
+}
+
+/* Also by a statement that does not name the table, such as ALTER EXTENSION ... SET SCHEMA. */
+void
+guard_note_rename(Oid class_id, Oid object_id)
+{
+	Oid			relid = class_id == RelationRelationId ? marked_table_of(object_id) : InvalidOid;
+
+	/* For an index, see scope_of_rename() in table_statements.c. */
+	if (is_active(relid) && (relid == object_id || quorum_ddl != DDL_LOCAL))
+		refuse(relid, relid == object_id ? "rename or move" : "rename a unique index of",
+			   "Use ALTER TABLE or ALTER INDEX, with quorum.ddl set to \"replicated\".");
+}
+
+/* Whatever drops it: DROP SCHEMA ... CASCADE, DROP OWNED, DROP TYPE ... CASCADE; or one of our triggers. */
+void
+guard_note_drop(Oid class_id, Oid object_id)
+{
+	if (am_apply_worker)
+		return;
+	if (class_id == RelationRelationId && is_active(marked_table_of(object_id)))
+		refuse(marked_table_of(object_id), is_active(object_id) ? "drop" : "drop a unique index of", CASCADE_HINT);
+	if (class_id == ConstraintRelationId && is_active(table_of_constraint(object_id)))
+		refuse(table_of_constraint(object_id), "drop a constraint of", CASCADE_HINT);
+	if (class_id == TriggerRelationId && is_active(table_of_our_trigger(object_id)))
+		refuse(table_of_our_trigger(object_id), "drop a trigger of", UNREPLICATE_HINT);
+}

@@ -1,0 +1,119 @@
+/*
+ * existing_copy.c
+ *	  Keeps or replaces the rows of a copy when its table is marked; see the header.
+ *
+ * The origin always sends its rows, because a node that is down may need them.  Each node compares its
+ * copy with the origin's checksum when it applies the marking, and skips the rows if they are equal.
+ *
+ * Must never delete a row unless the caller has asked for it.  Locks: the caller's.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "log/rows/table_rows.h"
+#include "tables/apply_internal.h"
+#include "tables/rows/existing_copy.h"
+#include "tables/rows/referenced_rows.h"
+
+#define OTHER_ROWS "local table \"%s.%s\" has other rows than the table that was marked"
+
+/* The IDs (uint64) of the latest marking's tables whose rows were kept, in TopMemoryContext. */
+static List *kept_tables = NIL;
+
+static bool
+add_row(void *context, const TableRow *row)
+{
+	/* row->hash leaves out the columns that name objects. */
+	table_sum_add(&((TableSum *) context)[row->bucket], row_hash(row->bytes, row->length));
+	return true;
+}
+
+TableSum *
+existing_copy_sums(Oid relid, uint32 bucket_count)
+{
+	TableSum   *sums = palloc0(Max(bucket_count, 1) * sizeof(TableSum));
+	Relation	relation = table_open(relid, AccessShareLock);
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+
+	(void) table_rows_visit(relation, snapshot, bucket_count, add_row, sums);
+	UnregisterSnapshot(snapshot);
+	table_close(relation, AccessShareLock);
+	return sums;
+}
+
+static void
+note_kept(uint64 table_id)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
+	uint64	   *id = palloc(sizeof(uint64));
+
+	*id = table_id;
+	kept_tables = lappend(kept_tables, id);
+	MemoryContextSwitchTo(old_context);
+}
+
+bool
+existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite)
+{
+	const TableSum *sum = existing_copy_sums(relid, 0);
+
+	if (table_sum_equal(sum, &table->sum))
+		note_kept(table->table_id);
+	else if (sum->row_count > 0)
+	{
+		Relation	relation;
+
+		if (!may_overwrite)
+			return false;
+
+		referenced_rows_remember(relid, false);
+
+		/* With TRUNCATE, a transaction that has an older snapshot would find the table empty. */
+		relation = table_open(relid, RowExclusiveLock);
+		table_apply_delete_rows(relation);
+		table_close(relation, NoLock);
+		CommandCounterIncrement();
+	}
+	return true;
+}
+
+bool
+existing_copy_has_rows(uint64 table_id)
+{
+	ListCell   *cell;
+
+	foreach(cell, kept_tables)
+		if (*(uint64 *) lfirst(cell) == table_id)
+			return true;
+	return false;
+}
+
+void
+existing_copies_forget(void)
+{
+	list_free_deep(kept_tables);
+	kept_tables = NIL;
+}
+
+void
+existing_copy_report(const NewTable *table)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg(OTHER_ROWS, table->schema_name, table->table_name),
+			 errdetail("Taking the origin's rows would delete rows that only this node has."),
+			 errhint("Save the rows that you need, and empty the table on this node. It then receives "
+					 "the cluster's rows.")));
+}
+
+const char *
+existing_copy_stops_apply(const ErrorData *error)
+{
+	if (referenced_rows_were_refused(error))
+		return error->detail;
+	return error->message_id != NULL && strcmp(error->message_id, OTHER_ROWS) == 0 ? error->message : NULL;
+}
