@@ -84,10 +84,13 @@ CREATE VIEW quorum.log_holds AS SELECT * FROM quorum.node_log_holds();
 GRANT SELECT ON quorum.log_holds TO PUBLIC;
 COMMENT ON VIEW quorum.log_holds IS 'the nodes being cloned or copied for which the log is kept';
 COMMENT ON COLUMN quorum.log_holds.node_name IS 'the name under which the node joins';
-COMMENT ON COLUMN quorum.log_holds.state IS 'active; or expired or too large, which keep nothing';
+COMMENT ON COLUMN quorum.log_holds.state IS
+	'active, expired or too large; only an active hold keeps the log';
 COMMENT ON COLUMN quorum.log_holds.is_member IS
-	'the node has joined and is catching up; false while the hold waits for a physical copy';
+	'whether the node has joined and is catching up; false while the hold waits for a physical '
+	'copy';
 COMMENT ON COLUMN quorum.log_holds.from_index IS 'the first log index that is kept';
 COMMENT ON COLUMN quorum.log_holds.expires_at IS 'when the hold ends unless it is renewed';
 COMMENT ON COLUMN quorum.log_holds.retained_bytes IS
-	'how much of this node''s journal it keeps; limited by quorum.log_hold_size';
+	'size of the part of this node''s journal that the hold keeps; limited by '
+	'quorum.log_hold_size';

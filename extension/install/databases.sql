@@ -124,7 +124,7 @@ CREATE FUNCTION quorum.adoption_check(
 REVOKE ALL ON FUNCTION quorum.adoption_check() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.adoption_check() TO quorum_admin;
 COMMENT ON FUNCTION quorum.adoption_check() IS
-	'what would stand in the way of replicating the database, and what would stay local';
+	'lists what would prevent replicating the database, and what would stay local';
 
 /* ---- all databases ---- */
 

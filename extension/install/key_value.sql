@@ -26,10 +26,12 @@ CREATE VIEW quorum.settings WITH (security_barrier) AS
 	SELECT key, value, version FROM quorum.setting WHERE key <> '' AND quorum.may_use_name(key);
 REVOKE ALL ON quorum.settings FROM PUBLIC;
 GRANT SELECT ON quorum.settings TO quorum_client;
-COMMENT ON VIEW quorum.settings IS 'the settings that the reader may use';
-COMMENT ON COLUMN quorum.settings.key IS 'its name';
-COMMENT ON COLUMN quorum.settings.value IS 'its value';
-COMMENT ON COLUMN quorum.settings.version IS 'it grows with each change';
+COMMENT ON VIEW quorum.settings IS
+	'the keys of the key-value store that the reader may use; server settings are in '
+	'quorum.configuration';
+COMMENT ON COLUMN quorum.settings.key IS 'name of the key';
+COMMENT ON COLUMN quorum.settings.value IS 'value of the key';
+COMMENT ON COLUMN quorum.settings.version IS 'increases with each change of the key';
 
 CREATE FUNCTION quorum.get(key text) RETURNS jsonb
 	LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp

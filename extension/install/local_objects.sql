@@ -101,7 +101,7 @@ CREATE VIEW quorum.unreplicated_objects AS
 REVOKE ALL ON quorum.unreplicated_objects FROM PUBLIC;
 GRANT SELECT ON quorum.unreplicated_objects TO quorum_admin, pg_monitor;
 COMMENT ON VIEW quorum.unreplicated_objects IS
-	'what this node has that a failover would leave behind';
+	'the objects that only this node has, which would be missing after a failover';
 COMMENT ON COLUMN quorum.unreplicated_objects.kind IS
 	'table, index, schema, role, database, replication slot and so on';
 COMMENT ON COLUMN quorum.unreplicated_objects.object IS 'its qualified name';

@@ -58,14 +58,16 @@ CREATE VIEW quorum.locks WITH (security_barrier) AS
 REVOKE ALL ON quorum.locks FROM PUBLIC;
 GRANT SELECT ON quorum.locks TO quorum_client;
 COMMENT ON VIEW quorum.locks IS
-	'the locks that somebody holds, as far as the reader may use their names';
+	'the cluster-wide locks that are held, limited to the names that the reader may use';
 COMMENT ON COLUMN quorum.locks.name IS 'name of the lock';
-COMMENT ON COLUMN quorum.locks.token IS 'of its holder; the higher, the later';
-COMMENT ON COLUMN quorum.locks.data IS 'what its holder has said';
+COMMENT ON COLUMN quorum.locks.token IS
+	'the holder''s fencing token, which increases with each new holder';
+COMMENT ON COLUMN quorum.locks.data IS 'the data that the holder passed when it acquired the lock';
 COMMENT ON COLUMN quorum.locks.ttl IS
-	'how long it lives unless it is renewed; NULL: as long as its holder''s session';
+	'time until the lock expires unless it is renewed; NULL if it lasts as long as the holder''s '
+	'session';
 COMMENT ON COLUMN quorum.locks.renewed_ago IS
-	'for how long this node has known of the last renewal, not counting time without a quorum';
+	'time since this node learned of the last renewal, excluding time without a quorum';
 
 /* These three commit a log entry of their own, whether or not the caller's transaction commits. */
 CREATE FUNCTION quorum.try_lock(name text, ttl interval DEFAULT '30 s', data jsonb DEFAULT NULL)

@@ -67,20 +67,20 @@ CREATE VIEW quorum.log AS
 REVOKE ALL ON quorum.log FROM PUBLIC;
 GRANT SELECT ON quorum.log TO quorum_admin, pg_monitor;
 COMMENT ON VIEW quorum.log IS
-	'the log as far as this node holds it, entry by entry; quorum.log_entries(from, to) gives a '
-	'part of it faster';
-COMMENT ON COLUMN quorum.log.log_index IS 'place in the log, the same on all nodes';
-COMMENT ON COLUMN quorum.log.origin_node IS 'node that proposed it; NULL for a no-op';
-COMMENT ON COLUMN quorum.log.incarnation IS 'which start of that node''s consensus worker';
-COMMENT ON COLUMN quorum.log.sequence IS 'number of the proposal within it';
+	'the log entries that this node retains; quorum.log_entries() reads a range of them faster';
+COMMENT ON COLUMN quorum.log.log_index IS 'position in the log, the same on all nodes';
+COMMENT ON COLUMN quorum.log.origin_node IS 'the node that proposed the entry; NULL for a no-op';
+COMMENT ON COLUMN quorum.log.incarnation IS 'identifies the start of that node''s consensus worker';
+COMMENT ON COLUMN quorum.log.sequence IS 'number of the proposal within that incarnation';
 COMMENT ON COLUMN quorum.log.kind IS
-	'transaction, configuration (a change of members), new cluster (the one that '
-	'quorum.force_new_cluster() wrote) or no-op (left by a change of leader)';
+	'transaction, configuration (a membership change), new cluster (from '
+	'quorum.force_new_cluster()) or no-op (from a leader election)';
 COMMENT ON COLUMN quorum.log.verdict IS
-	'applied, rejected (another transaction came first), duplicate (it stands in the log twice, '
-	'and counts once) or none';
-COMMENT ON COLUMN quorum.log.bytes IS 'size of its content';
-COMMENT ON COLUMN quorum.log.conflict_index IS 'rejected: index of the entry that came first';
+	'applied, rejected (lost a conflict), duplicate (repeats an earlier entry, and has no effect) '
+	'or none';
+COMMENT ON COLUMN quorum.log.bytes IS 'size of the entry''s payload';
+COMMENT ON COLUMN quorum.log.conflict_index IS
+	'for a rejected entry, the index of the entry that won the conflict';
 
 /* The last resort when apply has stopped at an entry that cannot be applied. */
 CREATE FUNCTION quorum.skip_entry(

@@ -71,7 +71,7 @@ CREATE FUNCTION quorum.request_membership(
 REVOKE ALL ON FUNCTION quorum.request_membership(text, text, text, bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.request_membership(text, text, text, bool) TO quorum_admin;
 COMMENT ON FUNCTION quorum.request_membership(text, text, text, bool) IS
-	'internal: a joining instance calls it on the leader, which adds it to the cluster';
+	'internal: a joining server calls it on the leader, which adds it to the cluster';
 
 CREATE FUNCTION quorum.check_join(node_name text, conninfo text, via text) RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_check_join' LANGUAGE C VOLATILE STRICT;

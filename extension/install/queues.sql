@@ -48,18 +48,21 @@ CREATE VIEW quorum.messages WITH (security_barrier) AS
 REVOKE ALL ON quorum.messages FROM PUBLIC;
 GRANT SELECT ON quorum.messages TO quorum_client;
 COMMENT ON VIEW quorum.messages IS
-	'the messages of all queues that the reader may use; those that are done stay for a day, dead '
-	'ones for 30 days';
+	'the messages in all queues that the reader may use; finished ones are kept for a day, and '
+	'dead ones for 30 days';
 COMMENT ON COLUMN quorum.messages.queue IS 'name of the queue';
-COMMENT ON COLUMN quorum.messages.id IS 'the sender''s name for it';
+COMMENT ON COLUMN quorum.messages.id IS
+	'the sender''s identifier for the message, unique within the queue';
 COMMENT ON COLUMN quorum.messages.state IS
-	'ready; taken, by a consumer who has not said yet that it is done; done; or dead: it was '
-	'taken max_attempts times in vain';
-COMMENT ON COLUMN quorum.messages.priority IS 'the higher, the sooner';
-COMMENT ON COLUMN quorum.messages.attempt IS 'how often it was taken';
-COMMENT ON COLUMN quorum.messages.max_attempts IS 'then it is dead';
-COMMENT ON COLUMN quorum.messages.not_before IS 'it is not handed out earlier';
-COMMENT ON COLUMN quorum.messages.body IS 'its content; NULL once it is done';
+	'ready, taken (by a consumer that has not finished), done, or dead (not finished after '
+	'max_attempts deliveries)';
+COMMENT ON COLUMN quorum.messages.priority IS 'messages with a higher priority are delivered first';
+COMMENT ON COLUMN quorum.messages.attempt IS 'how often the message has been delivered';
+COMMENT ON COLUMN quorum.messages.max_attempts IS
+	'number of deliveries after which an unfinished message is dead';
+COMMENT ON COLUMN quorum.messages.not_before IS
+	'the earliest time at which the message is delivered';
+COMMENT ON COLUMN quorum.messages.body IS 'content of the message; NULL once it is done';
 
 /* The producer's side.  It takes effect with the caller's transaction. */
 CREATE FUNCTION quorum.send(

@@ -33,28 +33,29 @@ CREATE VIEW quorum.snapshot_progress AS
 REVOKE ALL ON quorum.snapshot_progress FROM PUBLIC;
 GRANT SELECT ON quorum.snapshot_progress TO PUBLIC;
 COMMENT ON VIEW quorum.snapshot_progress IS
-	'how far this node has come in copying the replicated tables from another one; no row if it '
-	'has not had to since the server was started';
+	'progress of this node''s initial sync or resync; empty if there has been none since the '
+	'server started';
 COMMENT ON COLUMN quorum.snapshot_progress.phase IS
 	'connecting, receiving log state, preparing tables, comparing rows, copying rows, building '
 	'indexes, committing, waiting to retry, or done';
 COMMENT ON COLUMN quorum.snapshot_progress.donor_name IS 'node whose tables are copied';
 COMMENT ON COLUMN quorum.snapshot_progress.snapshot_index IS
-	'they are copied as they were at this log index; NULL: not known yet';
+	'log index of the donor''s snapshot; NULL if it is not known yet';
 COMMENT ON COLUMN quorum.snapshot_progress.schema_name IS
-	'schema of the table that it is at; NULL between tables';
-COMMENT ON COLUMN quorum.snapshot_progress.table_name IS 'table that it is at; NULL between tables';
-COMMENT ON COLUMN quorum.snapshot_progress.tables_done IS 'tables that are copied';
-COMMENT ON COLUMN quorum.snapshot_progress.tables_total IS 'tables that there are';
-COMMENT ON COLUMN quorum.snapshot_progress.rows_copied IS 'rows that are copied';
+	'schema of the table that is being copied; NULL between tables';
+COMMENT ON COLUMN quorum.snapshot_progress.table_name IS
+	'the table that is being copied; NULL between tables';
+COMMENT ON COLUMN quorum.snapshot_progress.tables_done IS 'number of tables copied so far';
+COMMENT ON COLUMN quorum.snapshot_progress.tables_total IS 'number of tables to copy';
+COMMENT ON COLUMN quorum.snapshot_progress.rows_copied IS 'number of rows copied so far';
 COMMENT ON COLUMN quorum.snapshot_progress.rows_kept IS
-	'rows of this node that were found to be the same as the donor''s, and stay';
+	'number of this node''s rows that match the donor''s, and are kept';
 COMMENT ON COLUMN quorum.snapshot_progress.rows_deleted IS
-	'rows of this node that the donor has not, or not so; those of tables that are emptied first '
-	'are not counted';
-COMMENT ON COLUMN quorum.snapshot_progress.bytes_received IS 'bytes that came from the donor';
+	'number of this node''s rows that the donor lacks or that differ, excluding tables that are '
+	'emptied first';
+COMMENT ON COLUMN quorum.snapshot_progress.bytes_received IS 'bytes received from the donor';
 COMMENT ON COLUMN quorum.snapshot_progress.bytes_estimated IS
-	'size of the tables on the donor, which is of the same order as the bytes that will come';
+	'size of the tables on the donor, as a rough estimate of the bytes to receive';
 COMMENT ON COLUMN quorum.snapshot_progress.failed_attempts IS
 	'attempts that failed before this one; see last_error in quorum.status';
 COMMENT ON COLUMN quorum.snapshot_progress.started_at IS 'when this attempt began';

@@ -118,5 +118,5 @@ END
 $$;
 REVOKE ALL ON FUNCTION quorum.sweep_services(int) FROM PUBLIC;
 COMMENT ON FUNCTION quorum.sweep_services(int) IS
-	'internal: deletes messages that ended long ago, locks that ran out, and old tokens, at most '
-	'so many of each; returns how many';
+	'internal: deletes a limited number of old messages, expired locks and old idempotency keys; '
+	'returns how many';

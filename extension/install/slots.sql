@@ -119,12 +119,14 @@ COMMENT ON COLUMN quorum.slots.node_name IS 'the node that this row describes';
 COMMENT ON COLUMN quorum.slots.plugin IS 'the output plugin';
 COMMENT ON COLUMN quorum.slots.active IS 'the slot is in use on that node';
 COMMENT ON COLUMN quorum.slots.confirmed_index IS
-	'of a cluster slot: log index that its consumer has confirmed';
-COMMENT ON COLUMN quorum.slots.lag_entries IS 'of a cluster slot: log entries after that index';
-COMMENT ON COLUMN quorum.slots.confirmed_at IS 'of a cluster slot: when that index last grew';
+	'for a cluster slot, the log index that its consumer has confirmed';
+COMMENT ON COLUMN quorum.slots.lag_entries IS
+	'for a cluster slot, the number of log entries after confirmed_index';
+COMMENT ON COLUMN quorum.slots.confirmed_at IS
+	'for a cluster slot, when confirmed_index last advanced';
 COMMENT ON COLUMN quorum.slots.retained_bytes IS 'WAL that the node keeps for the slot';
 COMMENT ON COLUMN quorum.slots.can_serve IS 'the consumer can continue on that node';
-COMMENT ON COLUMN quorum.slots.problem IS 'why it cannot';
+COMMENT ON COLUMN quorum.slots.problem IS 'why the consumer cannot continue on that node';
 COMMENT ON COLUMN quorum.slots.reported_at IS 'when the node last reported on the slot';
 
 CREATE FUNCTION quorum.wal_free_bytes() RETURNS bigint

@@ -34,56 +34,57 @@ CREATE VIEW quorum.stats AS
 REVOKE ALL ON quorum.stats FROM PUBLIC;
 GRANT SELECT ON quorum.stats TO PUBLIC;
 COMMENT ON VIEW quorum.stats IS
-	'counters of this node since stats_reset, one row; times are sums in milliseconds';
+	'this node''s counters since stats_reset, in one row; times are totals in milliseconds';
 COMMENT ON COLUMN quorum.stats.transactions_committed IS
-	'transactions of this node that the quorum agreed on and that committed here';
+	'this node''s transactions that the quorum accepted and that committed here';
 COMMENT ON COLUMN quorum.stats.transactions_rejected IS
-	'those that lost against another one (SQLSTATE 40001)';
+	'transactions that lost a conflict (SQLSTATE 40001)';
 COMMENT ON COLUMN quorum.stats.transactions_refused IS
-	'those that were turned away, surely not committed (SQLSTATE 25006)';
+	'transactions that were refused, and did not commit (SQLSTATE 25006)';
 COMMENT ON COLUMN quorum.stats.transactions_abandoned IS
-	'those whose client was not told the outcome (SQLSTATE 08007)';
+	'transactions whose client got an unknown outcome (SQLSTATE 08007)';
 COMMENT ON COLUMN quorum.stats.average_commit_wait IS
-	'time from the start of COMMIT to the quorum''s agreement, mean over the committed ones; NULL '
-	'if there are none';
-COMMENT ON COLUMN quorum.stats.bytes_proposed IS 'size of all that this node proposed';
+	'mean time from the start of COMMIT until the quorum accepted it; NULL if nothing has '
+	'committed';
+COMMENT ON COLUMN quorum.stats.bytes_proposed IS
+	'total size of the entries that this node has proposed';
 COMMENT ON COLUMN quorum.stats.entries_applied IS
-	'log entries that the apply worker performed: those of other nodes, and abandoned ones';
+	'log entries that the apply worker has applied: those of other nodes, and abandoned ones';
 COMMENT ON COLUMN quorum.stats.rows_applied IS 'rows that the apply worker changed';
 COMMENT ON COLUMN quorum.stats.apply_transactions IS 'local transactions of the apply worker';
 COMMENT ON COLUMN quorum.stats.blockers_aborted IS
-	'local transactions that were aborted because an agreed entry needed their locks';
+	'local transactions that were aborted because their locks blocked apply';
 COMMENT ON COLUMN quorum.stats.linearizable_reads IS
-	'statements, or transactions with one snapshot, that waited until they could not be stale';
+	'statements, or transactions with one snapshot, that made a linearizable read';
 COMMENT ON COLUMN quorum.stats.read_rounds IS
-	'rounds to a majority that were made for them; all that wait at the same time share one, and '
-	'the leader makes none while it has a lease';
-COMMENT ON COLUMN quorum.stats.elections_started IS 'elections that this node asked for';
-COMMENT ON COLUMN quorum.stats.ballots_won IS 'how often it became leader';
-COMMENT ON COLUMN quorum.stats.journal_bytes IS 'size of its journal';
-COMMENT ON COLUMN quorum.stats.journal_syncs IS 'how often the journal was made durable';
+	'round trips to a majority for linearizable reads; concurrent reads share one, and a node '
+	'with a lease needs none';
+COMMENT ON COLUMN quorum.stats.elections_started IS 'leader elections that this node has started';
+COMMENT ON COLUMN quorum.stats.ballots_won IS 'how often this node has become the leader';
+COMMENT ON COLUMN quorum.stats.journal_bytes IS 'size of this node''s journal';
+COMMENT ON COLUMN quorum.stats.journal_syncs IS 'how often the journal was synced to disk';
 COMMENT ON COLUMN quorum.stats.frames_sent IS 'consensus messages sent';
 COMMENT ON COLUMN quorum.stats.frames_received IS 'consensus messages received';
 COMMENT ON COLUMN quorum.stats.first_held_index IS
-	'the log is held from this index on; what is before has been trimmed; 0: not known yet';
+	'the first log index that this node retains after compaction; 0 if it is not known yet';
 COMMENT ON COLUMN quorum.stats.log_state_index IS
-	'a restart of the server needs the log after this index only; 0: all of it';
+	'index of the log snapshot, after which a restart needs the log; 0 if it needs the whole log';
 COMMENT ON COLUMN quorum.stats.queue_wait_time IS
-	'time that the committed transactions have waited for a place in the queue '
+	'time that committed transactions have waited for a queue slot '
 	'(quorum.max_pending_transactions)';
 COMMENT ON COLUMN quorum.stats.quorum_wait_time IS
-	'time that they have waited for the quorum''s agreement';
+	'time that committed transactions have waited for the quorum';
 COMMENT ON COLUMN quorum.stats.turn_wait_time IS
-	'time that they have waited, once agreed on, for entries before them';
-COMMENT ON COLUMN quorum.stats.journal_sync_time IS
-	'time that making the journal durable has taken, journal_syncs times';
+	'time that committed transactions have waited for earlier entries in the commit order';
+COMMENT ON COLUMN quorum.stats.journal_sync_time IS 'time spent syncing the journal to disk';
 COMMENT ON COLUMN quorum.stats.stats_reset IS
 	'when quorum.reset_stats() was called, or the server was started';
 COMMENT ON COLUMN quorum.stats.transactions_throttled IS
 	'transactions whose COMMIT flow control has delayed (quorum.max_apply_lag)';
-COMMENT ON COLUMN quorum.stats.throttle_wait_time IS 'time by which it has delayed them';
+COMMENT ON COLUMN quorum.stats.throttle_wait_time IS
+	'time by which flow control has delayed commits';
 COMMENT ON COLUMN quorum.stats.reads_waited IS
-	'those of linearizable_reads that had to wait for a message from another node';
+	'linearizable reads that had to wait for a message from another node';
 
 /* Splits the commit latency into network and disk time, for each other node. */
 CREATE FUNCTION quorum.node_peers(
@@ -98,14 +99,13 @@ CREATE VIEW quorum.peers AS
 	FROM quorum.node_peers();
 GRANT SELECT ON quorum.peers TO PUBLIC;
 COMMENT ON VIEW quorum.peers IS
-	'what a COMMIT on this node waits for on each other one: the way there and back, and the '
-	'disk; times are sums in milliseconds';
+	'network and disk latency of each other node, for which a COMMIT on this node waits; times '
+	'are totals in milliseconds';
 COMMENT ON COLUMN quorum.peers.node_name IS 'name of the other node';
-COMMENT ON COLUMN quorum.peers.round_trips IS
-	'messages to it that were answered at once, without its disk';
-COMMENT ON COLUMN quorum.peers.round_trip_time IS 'time that these answers took';
-COMMENT ON COLUMN quorum.peers.journal_syncs IS 'how often its journal was made durable';
-COMMENT ON COLUMN quorum.peers.journal_sync_time IS 'time that this took';
+COMMENT ON COLUMN quorum.peers.round_trips IS 'messages that the node answered without a disk sync';
+COMMENT ON COLUMN quorum.peers.round_trip_time IS 'total time of those round trips';
+COMMENT ON COLUMN quorum.peers.journal_syncs IS 'how often that node''s journal was synced to disk';
+COMMENT ON COLUMN quorum.peers.journal_sync_time IS 'total time of those syncs';
 COMMENT ON COLUMN quorum.peers.stats_reset IS
 	'when quorum.reset_stats() was called here, or the server was started';
 
@@ -133,14 +133,15 @@ CREATE VIEW quorum.conflicts AS
 REVOKE ALL ON quorum.conflicts FROM PUBLIC;
 GRANT SELECT ON quorum.conflicts TO quorum_admin, pg_monitor;
 COMMENT ON VIEW quorum.conflicts IS
-	'the last 64 transactions of this node that lost against others (SQLSTATE 40001), oldest first';
-COMMENT ON COLUMN quorum.conflicts.occurred_at IS 'when that was';
+	'this node''s last 64 transactions that lost a conflict (SQLSTATE 40001), oldest first';
+COMMENT ON COLUMN quorum.conflicts.occurred_at IS 'time of the conflict';
 COMMENT ON COLUMN quorum.conflicts.schema_name IS 'schema of the table';
-COMMENT ON COLUMN quorum.conflicts.table_name IS 'table that both of them used';
+COMMENT ON COLUMN quorum.conflicts.table_name IS 'the table that both transactions used';
 COMMENT ON COLUMN quorum.conflicts.key IS
-	'key that both of them used; NULL: the table as a whole, or its user may not read it';
+	'the key that both transactions used; NULL for the whole table, or if the transaction''s user '
+	'may not read the key';
 COMMENT ON COLUMN quorum.conflicts.log_index IS
-	'log index of the one that lost; NULL: it held a lock that the other one needed, and was '
-	'never proposed';
-COMMENT ON COLUMN quorum.conflicts.winner_node IS 'node of the one that came first';
-COMMENT ON COLUMN quorum.conflicts.winner_index IS 'log index of the one that came first';
+	'log index of the transaction that lost; NULL if it was aborted for blocking apply before it '
+	'was proposed';
+COMMENT ON COLUMN quorum.conflicts.winner_node IS 'node of the transaction that won';
+COMMENT ON COLUMN quorum.conflicts.winner_index IS 'log index of the transaction that won';

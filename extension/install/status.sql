@@ -27,35 +27,34 @@ CREATE VIEW quorum.status AS
 	FROM quorum.node_status_1_5();
 REVOKE ALL ON quorum.status FROM PUBLIC;
 GRANT SELECT ON quorum.status TO PUBLIC;
-COMMENT ON VIEW quorum.status IS
-	'this node, one row; reading it never waits, whatever the cluster does';
-COMMENT ON COLUMN quorum.status.node_name IS
-	'name of this node; NULL as long as it is in no cluster';
+COMMENT ON VIEW quorum.status IS 'the state of this node, in one row; reading it never waits';
+COMMENT ON COLUMN quorum.status.node_name IS 'name of this node; NULL while it is in no cluster';
 COMMENT ON COLUMN quorum.status.role IS
-	'leader, follower, candidate, learner, stopped, or removed (no member of the cluster any more)';
+	'leader, follower, candidate, learner, stopped, or removed (no longer a member)';
 COMMENT ON COLUMN quorum.status.leader_name IS 'the leader as far as this node knows';
 COMMENT ON COLUMN quorum.status.ballot IS
-	'highest ballot that this node has promised: round and number of the node that made it';
+	'the highest Paxos ballot that this node has promised, as its round and the number of its '
+	'proposer';
 COMMENT ON COLUMN quorum.status.has_quorum IS
-	'leader: a majority answers; other nodes: they hear a leader whose majority answers';
+	'whether this node is, or is in contact with, a leader that a majority answers';
 COMMENT ON COLUMN quorum.status.voters IS 'number of voting members';
 COMMENT ON COLUMN quorum.status.voters_reachable IS
-	'how many of them this node reaches, itself included';
-COMMENT ON COLUMN quorum.status.quorum_size IS 'how many of them must agree';
+	'number of voters that this node can reach, including itself';
+COMMENT ON COLUMN quorum.status.quorum_size IS 'number of voters that form a majority';
 COMMENT ON COLUMN quorum.status.chosen_index IS 'last log index that this node knows to be chosen';
-COMMENT ON COLUMN quorum.status.applied_index IS
-	'last log index whose effect is in the tables of this node';
-COMMENT ON COLUMN quorum.status.last_error IS 'why this node stands still; NULL if it does not';
+COMMENT ON COLUMN quorum.status.applied_index IS 'last log index that this node has applied';
+COMMENT ON COLUMN quorum.status.last_error IS
+	'why this node has stopped or is impaired; NULL if it is healthy';
 COMMENT ON COLUMN quorum.status.log_format IS
-	'format of the cluster''s log: it is raised by itself once all members understand a newer '
-	'one, and older builds can''t be members then';
+	'the cluster''s log format; it is raised automatically once all members support a newer one, '
+	'after which older releases cannot be members';
 COMMENT ON COLUMN quorum.status.writes IS
-	'which nodes take writes of replicated tables: leader, or any; see quorum.set_writes()';
+	'the write mode: leader (single-primary) or any (multi-primary); see quorum.set_writes()';
 COMMENT ON COLUMN quorum.status.no_quorum_since IS
-	'since when this node has no quorum; NULL: it has one';
+	'when this node lost its quorum; NULL if it has one';
 COMMENT ON COLUMN quorum.status.worker_seen_at IS
-	'when its consensus worker was last seen alive; more than a second ago: its disk is slow, or '
-	'it hangs';
+	'when the consensus worker was last active; more than a second ago means that it hangs or its '
+	'disk is slow';
 COMMENT ON COLUMN quorum.status.resync_status IS
 	'while apply fails: when this node will resynchronize by itself, or why it will not';
 COMMENT ON COLUMN quorum.status.failover_problem IS
@@ -64,7 +63,8 @@ COMMENT ON COLUMN quorum.status.xid_lag IS
 	'how many transaction IDs this node has yet to skip to catch up with the cluster';
 COMMENT ON COLUMN quorum.status.throttled_by IS
 	'while flow control delays commits on this node: the fastest replica, which sets the limit';
-COMMENT ON COLUMN quorum.status.write_limit IS 'that limit, in bytes of log per second';
+COMMENT ON COLUMN quorum.status.write_limit IS
+	'the limit that flow control sets, in bytes of log per second';
 COMMENT ON COLUMN quorum.status.failures_tolerated IS
 	'how many more voters may fail, whichever they are, before commits stop; 0 without a quorum';
 
@@ -110,66 +110,69 @@ CREATE VIEW quorum.nodes AS
 REVOKE ALL ON quorum.nodes FROM PUBLIC;
 GRANT SELECT ON quorum.nodes TO PUBLIC;
 COMMENT ON VIEW quorum.nodes IS
-	'the members of the cluster, as they tell of themselves and of each other; what nobody can '
-	'tell is NULL';
+	'the members of the cluster, according to their latest reports; unknown values are NULL';
 COMMENT ON COLUMN quorum.nodes.node_name IS 'name of the member';
-COMMENT ON COLUMN quorum.nodes.conninfo IS 'how the other nodes reach it; passwords are left out';
-COMMENT ON COLUMN quorum.nodes.is_voter IS 'it votes; false: it is still catching up, or a learner';
+COMMENT ON COLUMN quorum.nodes.conninfo IS
+	'the connection string with which the other nodes reach the member, without a password';
+COMMENT ON COLUMN quorum.nodes.is_voter IS
+	'whether the member votes; false for a learner, or while it catches up';
 COMMENT ON COLUMN quorum.nodes.as_voter IS
-	'it is to vote once it has caught up; false: it was made a learner by join_cluster()';
-COMMENT ON COLUMN quorum.nodes.is_leader IS 'it leads, as far as this node knows';
-COMMENT ON COLUMN quorum.nodes.reachable IS 'this node can send to it now';
+	'whether the member will vote once it has caught up; false for a learner';
+COMMENT ON COLUMN quorum.nodes.is_leader IS
+	'whether the member is the leader, as far as this node knows';
+COMMENT ON COLUMN quorum.nodes.reachable IS 'whether this node can send to the member now';
 COMMENT ON COLUMN quorum.nodes.accepted_index IS
-	'everything up to this log index is on its disk, as far as reported';
+	'last log index up to which the member has reported all entries as durable';
 COMMENT ON COLUMN quorum.nodes.applied_index IS
-	'last log index whose effect is in its tables, as far as reported; of a node with version '
-	'1.0: up to which it knows the log to be chosen';
+	'last log index that the member has reported as applied; for release 1.0, as chosen';
 COMMENT ON COLUMN quorum.nodes.lag_entries IS
-	'entries that were chosen and not yet in its tables when it last reported; of one that is '
-	'silent, by now';
-COMMENT ON COLUMN quorum.nodes.last_contact IS 'when this node last heard from it';
-COMMENT ON COLUMN quorum.nodes.round_trip IS 'last measured time from a message to its answer';
+	'chosen entries that the member had not applied at its last report; for a silent member, '
+	'counted up to now';
+COMMENT ON COLUMN quorum.nodes.last_contact IS
+	'when this node last received a message from the member';
+COMMENT ON COLUMN quorum.nodes.round_trip IS 'the last measured round-trip time';
 COMMENT ON COLUMN quorum.nodes.link_state IS
-	'the links of the other members to it, the worst of them: connecting, up, down, or refused, '
-	'which somebody has to see to';
+	'the worst state of the other members'' links to this one: connecting, up, down, or refused '
+	'(the login was rejected)';
 COMMENT ON COLUMN quorum.nodes.link_kind IS
-	'what that link has taken: a walsender, or an ordinary connection, for which applications '
-	'compete';
+	'whether that link uses a walsender, or an ordinary connection for which applications compete';
 COMMENT ON COLUMN quorum.nodes.link_error IS 'which member''s link is not up, and why';
-COMMENT ON COLUMN quorum.nodes.link_since IS 'since when its state is this';
+COMMENT ON COLUMN quorum.nodes.link_since IS 'when that link entered its state';
 COMMENT ON COLUMN quorum.nodes.newest_log_format IS
-	'that its version of pg_quorum understands; see log_format in quorum.status';
+	'the newest log format that the member supports; see log_format in quorum.status';
 COMMENT ON COLUMN quorum.nodes.role IS
-	'leader, follower, candidate, learner, witness, stopped, or removed, as it says; NULL: it is '
-	'not heard';
+	'leader, follower, candidate, learner, witness, stopped or removed; NULL without a recent '
+	'report';
 COMMENT ON COLUMN quorum.nodes.trouble IS
-	'what to look at: stopped, not applying, refused, unreachable, link down, impaired, blocked, '
-	'slow disk, or lagging; NULL: nothing';
-COMMENT ON COLUMN quorum.nodes.last_error IS 'as last_error in its quorum.status';
+	'stopped, not applying, refused, unreachable, link down, impaired, blocked, slow disk or '
+	'lagging; NULL if there is none';
+COMMENT ON COLUMN quorum.nodes.last_error IS 'last_error in the member''s quorum.status';
 COMMENT ON COLUMN quorum.nodes.stopped_at_index IS
-	'log index of the entry at which it stands still; NULL: it goes on';
-COMMENT ON COLUMN quorum.nodes.blocked_by IS 'process there whose lock that entry waits for';
+	'log index of the entry at which apply has stopped; NULL if it has not stopped';
+COMMENT ON COLUMN quorum.nodes.blocked_by IS
+	'ID of the process on the member whose lock blocks apply';
 COMMENT ON COLUMN quorum.nodes.lag_time IS
-	'for how long the first entry that is not in its tables has been chosen; 0: it has all';
+	'replication lag: the age of the oldest chosen entry that the member has not applied, or 0';
 COMMENT ON COLUMN quorum.nodes.journal_sync_time IS
-	'how long its journal takes to be durable, of late; NULL: nothing was written';
-COMMENT ON COLUMN quorum.nodes.leader_priority IS 'its setting quorum.leader_priority';
-COMMENT ON COLUMN quorum.nodes.version IS 'of pg_quorum there; NULL: 1.0, which does not tell';
-COMMENT ON COLUMN quorum.nodes.server_version IS 'of PostgreSQL there';
-COMMENT ON COLUMN quorum.nodes.reported_at IS
-	'when it told what stands here; an old time: it is not heard any more';
+	'recent duration of a sync of the member''s journal; NULL if nothing was written';
+COMMENT ON COLUMN quorum.nodes.leader_priority IS 'the member''s quorum.leader_priority';
+COMMENT ON COLUMN quorum.nodes.version IS
+	'the member''s version of pg_quorum; NULL for 1.0, which does not report it';
+COMMENT ON COLUMN quorum.nodes.server_version IS 'the member''s version of PostgreSQL';
+COMMENT ON COLUMN quorum.nodes.reported_at IS 'time of the member''s last report';
 COMMENT ON COLUMN quorum.nodes.apply_backlog IS
-	'estimated time that it needs to apply what is committed; NULL while it makes no progress';
+	'estimated time that the member needs to apply its backlog; NULL while it makes no progress';
 COMMENT ON COLUMN quorum.nodes.joining IS
-	'it reports that it has joined, and is still copying the tables or catching up';
+	'whether the member is still in its initial sync, or catching up after its join';
 COMMENT ON COLUMN quorum.nodes.join_progress IS
 	'what a joining node is doing, and how far it has got';
 COMMENT ON COLUMN quorum.nodes.cluster_slots IS
-	'its setting quorum.cluster_slots, which should be the same on all nodes with tables';
+	'the member''s quorum.cluster_slots, which should be the same on all data nodes';
 COMMENT ON COLUMN quorum.nodes.problems IS
-	'what would make it a poor leader, see quorum.problems; NULL if it reports nothing';
+	'names of the member''s own findings in quorum.problems; NULL if it reports none';
 COMMENT ON COLUMN quorum.nodes.holds_lease IS
-	'it reports a lease, under which its reads need no message; NULL without a recent report';
+	'whether the member holds a lease, under which its reads need no round trip; NULL without a '
+	'recent report';
 
 CREATE VIEW quorum.problems AS
 	SELECT * FROM quorum.node_problems()
@@ -206,10 +209,10 @@ COMMENT ON COLUMN quorum.problems.node_name IS
 	'the member that has the problem; this node for a problem of the whole cluster';
 COMMENT ON COLUMN quorum.problems.problem IS 'the stable name of the kind of problem';
 COMMENT ON COLUMN quorum.problems.cannot_serve IS
-	'a leader with this problem switches over; other problems only make a node a later choice';
-COMMENT ON COLUMN quorum.problems.description IS 'the problem in words';
+	'whether the problem keeps the node from serving; a leader with such a problem switches over';
+COMMENT ON COLUMN quorum.problems.description IS 'a short description of the problem';
 COMMENT ON COLUMN quorum.problems.detail IS 'the settings, files or objects concerned';
-COMMENT ON COLUMN quorum.problems.remedy IS 'what cures it';
+COMMENT ON COLUMN quorum.problems.remedy IS 'what to do about the problem';
 
 CREATE VIEW quorum.health AS
 	SELECT n.node_name, n.role, n.is_voter,
@@ -231,11 +234,11 @@ GRANT SELECT ON quorum.health TO PUBLIC;
 COMMENT ON VIEW quorum.health IS 'one short row for each member; quorum.nodes has all columns';
 COMMENT ON COLUMN quorum.health.node_name IS 'name of the member';
 COMMENT ON COLUMN quorum.health.role IS 'as in quorum.nodes';
-COMMENT ON COLUMN quorum.health.is_voter IS 'whether it counts for the majority';
+COMMENT ON COLUMN quorum.health.is_voter IS 'whether the member counts toward the quorum';
 COMMENT ON COLUMN quorum.health.state IS
 	'ok, joining, silent, no quorum, has problems, or the trouble that quorum.nodes shows';
-COMMENT ON COLUMN quorum.health.lag_time IS 'its replication lag; NULL if that is not known';
-COMMENT ON COLUMN quorum.health.detail IS 'the cause of its state; quorum.problems has the remedy';
+COMMENT ON COLUMN quorum.health.lag_time IS 'replication lag; NULL if it is not known';
+COMMENT ON COLUMN quorum.health.detail IS 'the cause of the state; quorum.problems has the remedy';
 
 /* The variant with fewer columns, which quorum.tables and quorum.checks use for the names. */
 CREATE FUNCTION quorum.node_members(
@@ -266,18 +269,21 @@ CREATE VIEW quorum.progress AS
 		   (SELECT a.datname::text FROM pg_catalog.pg_stat_activity AS a WHERE a.pid = p.pid) AS database
 	FROM quorum.node_progress() AS p;
 GRANT SELECT ON quorum.progress TO pg_monitor, quorum_admin;
-COMMENT ON VIEW quorum.progress IS 'long work that is under way on this node';
-COMMENT ON COLUMN quorum.progress.pid IS 'the process that does it';
+COMMENT ON VIEW quorum.progress IS 'long operations that are running on this node';
+COMMENT ON COLUMN quorum.progress.pid IS 'ID of the process that runs the operation';
 COMMENT ON COLUMN quorum.progress.command IS
 	'join_cluster, replicate, repair, index build, or copy of the tables (see also '
 	'quorum.snapshot_progress)';
-COMMENT ON COLUMN quorum.progress.phase IS 'what it is at';
-COMMENT ON COLUMN quorum.progress.table_name IS 'the table that it is at; NULL: none';
-COMMENT ON COLUMN quorum.progress.done IS 'so much of it is done';
-COMMENT ON COLUMN quorum.progress.total IS 'of about so much; NULL: not known';
+COMMENT ON COLUMN quorum.progress.phase IS 'the current phase of the operation';
+COMMENT ON COLUMN quorum.progress.table_name IS 'the table that is being processed, if any';
+COMMENT ON COLUMN quorum.progress.done IS 'amount of work done so far, in the given unit';
+COMMENT ON COLUMN quorum.progress.total IS
+	'estimated total amount of work; NULL if it is not known';
 COMMENT ON COLUMN quorum.progress.unit IS 'entries, rows, parts, blocks or bytes';
-COMMENT ON COLUMN quorum.progress.per_second IS 'so much of it was done in each second so far';
-COMMENT ON COLUMN quorum.progress.time_left IS 'what is left at that rate; NULL: not known';
-COMMENT ON COLUMN quorum.progress.started_at IS 'when it began';
+COMMENT ON COLUMN quorum.progress.per_second IS 'average amount of work done per second';
+COMMENT ON COLUMN quorum.progress.time_left IS
+	'estimated remaining time at that rate; NULL if it is not known';
+COMMENT ON COLUMN quorum.progress.started_at IS 'when the operation began';
 COMMENT ON COLUMN quorum.progress.database IS
-	'where the process is connected; table_name is NULL for a table of another database';
+	'the database to which the process is connected; table_name is NULL for a table of another '
+	'database';

@@ -96,14 +96,14 @@ COMMENT ON VIEW quorum.subscriptions IS
 	'the subscriptions that follow the leader; the same on all nodes';
 COMMENT ON COLUMN quorum.subscriptions.name IS 'name of the subscription';
 COMMENT ON COLUMN quorum.subscriptions.owner IS 'name of its owner';
-COMMENT ON COLUMN quorum.subscriptions.enabled IS 'whether it is to run';
-COMMENT ON COLUMN quorum.subscriptions.node_name IS 'the node that took it over last';
+COMMENT ON COLUMN quorum.subscriptions.enabled IS 'whether the subscription is enabled';
+COMMENT ON COLUMN quorum.subscriptions.node_name IS 'the node that last ran the subscription';
 COMMENT ON COLUMN quorum.subscriptions.publications IS 'the publications that it reads';
 COMMENT ON COLUMN quorum.subscriptions.slot_name IS 'its replication slot on the publisher';
 COMMENT ON COLUMN quorum.subscriptions.applied_lsn IS
 	'the publisher''s LSN of the last transaction applied';
-COMMENT ON COLUMN quorum.subscriptions.tables IS 'how many tables it writes';
+COMMENT ON COLUMN quorum.subscriptions.tables IS 'number of tables that the subscription writes';
 COMMENT ON COLUMN quorum.subscriptions.tables_syncing IS
-	'how many of them have not finished their initial sync';
+	'number of tables that have not finished their initial sync';
 COMMENT ON COLUMN quorum.subscriptions.last_error IS
 	'why the leader could not take it over, or has disabled it';

@@ -155,16 +155,15 @@ COMMENT ON VIEW quorum.tables IS 'the replicated tables';
 COMMENT ON COLUMN quorum.tables.schema_name IS 'schema of the table when it was replicated';
 COMMENT ON COLUMN quorum.tables.table_name IS 'name of the table when it was replicated';
 COMMENT ON COLUMN quorum.tables.state IS
-	'copying: quorum.replicate() is sending its rows, or was interrupted; active: each write '
-	'needs a quorum; quarantined: active, but this node''s rows differ from a majority''s; '
-	'suspended: read-only until quorum.resume_tables()';
-COMMENT ON COLUMN quorum.tables.row_count IS 'rows that it had when it became active';
+	'copying (marking is running or was interrupted), active, quarantined (this node''s rows '
+	'differ from the majority''s) or suspended (until quorum.resume_tables())';
+COMMENT ON COLUMN quorum.tables.row_count IS 'number of rows when the table became active';
 COMMENT ON COLUMN quorum.tables.estimated_rows IS
 	'the planner''s estimate of the rows that it has now; NULL before the first ANALYZE';
 COMMENT ON COLUMN quorum.tables.origin_node IS 'node on which quorum.replicate() was called';
 COMMENT ON COLUMN quorum.tables.activated_index IS
-	'log index from which on it is replicated; NULL on the node that it was copied from';
-COMMENT ON COLUMN quorum.tables.table_id IS 'its number in the log, the same on all nodes';
+	'log index from which the table is replicated; NULL on the node that it was copied from';
+COMMENT ON COLUMN quorum.tables.table_id IS 'the table''s number in the log, the same on all nodes';
 
 /* ---- triggers ---- */
 
@@ -189,8 +188,8 @@ CREATE FUNCTION quorum.replicate(relation regclass) RETURNS void
 REVOKE ALL ON FUNCTION quorum.replicate(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.replicate(regclass) TO quorum_admin;
 COMMENT ON FUNCTION quorum.replicate(regclass) IS
-	'replicates a table: copies its definition and rows to all nodes; from then on each write to '
-	'it needs a quorum';
+	'marks a table: copies its definition and rows to all nodes, after which each write needs a '
+	'quorum';
 
 CREATE FUNCTION quorum.replicate_tables(relations regclass[], overwrite boolean DEFAULT false)
 	RETURNS void
@@ -198,16 +197,16 @@ CREATE FUNCTION quorum.replicate_tables(relations regclass[], overwrite boolean 
 REVOKE ALL ON FUNCTION quorum.replicate_tables(regclass[], bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.replicate_tables(regclass[], bool) TO quorum_admin;
 COMMENT ON FUNCTION quorum.replicate_tables(regclass[], bool) IS
-	'replicates several tables at once; with overwrite, copies that have other rows get those of '
-	'this node';
+	'marks several tables at once; with overwrite, this node''s rows replace those of copies that '
+	'differ';
 
 CREATE FUNCTION quorum.unreplicate(relation regclass) RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_unreplicate' LANGUAGE C VOLATILE STRICT;
 REVOKE ALL ON FUNCTION quorum.unreplicate(regclass) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.unreplicate(regclass) TO quorum_admin;
 COMMENT ON FUNCTION quorum.unreplicate(regclass) IS
-	'ends the replication of a table; it stays on each node as an ordinary table with the rows '
-	'that it has';
+	'unmarks a table; it becomes local on this node, and read-only on each other node until it is '
+	'unmarked there';
 
 /*
  * The node that marks a table first calls one of the next two functions on the other nodes.  They
@@ -222,8 +221,8 @@ CREATE FUNCTION quorum.check_replicate(
 REVOKE ALL ON FUNCTION quorum.check_replicate(name, name, text, text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.check_replicate(name, name, text, text) TO quorum_peer;
 COMMENT ON FUNCTION quorum.check_replicate(name, name, text, text) IS
-	'internal: why this node could not take a table of that name, shape and definition; NULL if '
-	'it can';
+	'internal: why this node could not accept a table with that name, shape and definition; NULL '
+	'if it can';
 
 CREATE FUNCTION quorum.check_marking(
 	origin_node int, lock_timeout_ms int, request bytea, OUT refusal text, OUT has_copy boolean,

@@ -10,8 +10,7 @@ CREATE FUNCTION quorum.last_commit_index() RETURNS bigint
 REVOKE ALL ON FUNCTION quorum.last_commit_index() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.last_commit_index() TO PUBLIC;
 COMMENT ON FUNCTION quorum.last_commit_index() IS
-	'log index of the last replicated transaction that this session has committed; NULL if there '
-	'is none';
+	'log index of this session''s last replicated commit; NULL if there is none';
 
 CREATE FUNCTION quorum.wait_for(log_index bigint) RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_wait_for' LANGUAGE C VOLATILE STRICT;
@@ -67,18 +66,18 @@ CREATE VIEW quorum.token_memory AS
 	FROM quorum.node_token_memory();
 REVOKE ALL ON quorum.token_memory FROM PUBLIC;
 GRANT SELECT ON quorum.token_memory TO PUBLIC;
-COMMENT ON VIEW quorum.token_memory IS
-	'what is known of transaction tokens (quorum.token), one row';
+COMMENT ON VIEW quorum.token_memory IS 'retention of idempotency keys (quorum.token), in one row';
 COMMENT ON COLUMN quorum.token_memory.capacity IS
-	'so many tokens, and fences of quorum.outcome(), are remembered by certification: the newest. '
-	'The others are rows of a table';
-COMMENT ON COLUMN quorum.token_memory.remembered IS 'how many of those there are';
+	'how many of the newest keys and cancellation entries are kept in memory; older ones are rows '
+	'of a table';
+COMMENT ON COLUMN quorum.token_memory.remembered IS
+	'how many keys and cancellation entries are in memory now';
 COMMENT ON COLUMN quorum.token_memory.forgotten_up_to_index IS
-	'tokens of transactions up to this log index may be forgotten; NULL: none is';
+	'keys of transactions up to this log index may have expired; NULL if none has';
 COMMENT ON COLUMN quorum.token_memory.oldest_age IS
-	'for how long this node has known the oldest one that has a row; NULL: there is none';
-COMMENT ON COLUMN quorum.token_memory.has_room IS 'true: there is always room for another one';
-COMMENT ON COLUMN quorum.token_memory.forgotten_early IS '0: none is forgotten before its time';
+	'how long this node has known the oldest key in the table; NULL if the table is empty';
+COMMENT ON COLUMN quorum.token_memory.has_room IS 'always true; kept for compatibility';
+COMMENT ON COLUMN quorum.token_memory.forgotten_early IS 'always 0; kept for compatibility';
 
 /* Row 0 records up to which log index keys may have expired. */
 CREATE FUNCTION quorum.sweep_tokens(most int, age interval) RETURNS int
@@ -104,5 +103,5 @@ END
 $$;
 REVOKE ALL ON FUNCTION quorum.sweep_tokens(int, interval) FROM PUBLIC;
 COMMENT ON FUNCTION quorum.sweep_tokens(int, interval) IS
-	'internal: deletes the oldest tokens that are older than that, at most so many; returns how '
-	'many';
+	'internal: deletes a limited number of the idempotency keys that have passed an age; returns '
+	'how many';

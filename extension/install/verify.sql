@@ -58,18 +58,19 @@ CREATE VIEW quorum.checks AS
 REVOKE ALL ON quorum.checks FROM PUBLIC;
 GRANT SELECT ON quorum.checks TO quorum_admin, pg_monitor;
 COMMENT ON VIEW quorum.checks IS
-	'the last checks of the replicated tables, and what each member told of its copy';
+	'the latest comparisons of the replicated tables, with each member''s result';
 COMMENT ON COLUMN quorum.checks.check_index IS 'log index at which the copies were compared';
 COMMENT ON COLUMN quorum.checks.schema_name IS 'schema of the table when it was replicated';
 COMMENT ON COLUMN quorum.checks.table_name IS 'name of the table when it was replicated';
 COMMENT ON COLUMN quorum.checks.started_at IS 'when this node applied the check';
 COMMENT ON COLUMN quorum.checks.node_name IS 'the member';
 COMMENT ON COLUMN quorum.checks.outcome IS
-	'checked, skipped (something stood in the way), unreadable (the copy is damaged) or missing '
-	'(it has told nothing, so far)';
-COMMENT ON COLUMN quorum.checks.row_count IS 'rows of its copy; NULL unless it was checked';
+	'checked, skipped, unreadable (the copy is damaged) or missing (the member has not reported '
+	'yet)';
+COMMENT ON COLUMN quorum.checks.row_count IS
+	'number of rows in the member''s copy; NULL unless it was checked';
 COMMENT ON COLUMN quorum.checks.checksum IS
-	'sum of the hashes of its rows, equal where the rows are; NULL unless it was checked';
+	'checksum of the member''s rows; NULL unless the copy was checked';
 
 CREATE FUNCTION quorum.verify(
 	relation regclass, patience interval DEFAULT '1 hour', OUT node_name text,
@@ -119,8 +120,8 @@ CREATE FUNCTION quorum.compare_begin(table_id bigint, at_index bigint) RETURNS t
 REVOKE ALL ON FUNCTION quorum.compare_begin(bigint, bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.compare_begin(bigint, bigint) TO quorum_peer;
 COMMENT ON FUNCTION quorum.compare_begin(bigint, bigint) IS
-	'internal: a node whose copy of a table differs asks for the snapshot that is held for it at '
-	'that log index';
+	'internal: returns the snapshot that is held at a log index for a node whose copy of a table '
+	'differs';
 
 CREATE FUNCTION quorum.compare_taken(table_id bigint, at_index bigint) RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_compare_taken' LANGUAGE C VOLATILE STRICT;
