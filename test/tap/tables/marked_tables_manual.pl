@@ -105,12 +105,28 @@ $n3->stop('immediate');
 follow($page->block(qr/ADD seats/));
 $n2->stop('immediate');
 follow($page->block(qr/ERROR 25006/));
+{
+	my @dump = ('pg_dump', '-d', $n1->connstr('app'));
+	command_fails_like(\@dump, qr/no quorum/, 'a whole dump needs a quorum');
+	command_like([ @dump, map { ('-T', $_) } qw(flag plan account* coupon) ], qr/COPY public\.invoice/, 'one of the local tables does not');
+	local $ENV{PGOPTIONS} = '-c quorum.read_consistency=local';
+	command_like(\@dump, qr/COPY public\.plan/, 'nor does one with local reads');
+}
 foreach my $node ($n2, $n3)
 {
 	Shell::as_account_of($node, sub { $node->start });
 }
 follow($page->block(qr/\A-- on n3/));
 is(join(' ', $cluster->on_each('SELECT sum(total) FROM invoice')), '21 1 1', 'the local write is only on its server');
+
+$_->sql('SET ROLE app;' . $page->block(qr/pg_notify/)) foreach $cluster->nodes;
+my $listener = $n3->session;
+$listener->query_safe('LISTEN plan_changed');
+$n1->sql('UPDATE plan SET seats = 30 WHERE id = 2');
+my $received = $listener->query_safe('SELECT seats FROM plan WHERE id = 2');
+QuorumCluster::wait_until('the notification', sub { ($received .= $listener->query_safe('SELECT')) =~ /notification/ });
+is_deeply([ $received =~ /"plan_changed" with payload "(\w*)"/g ], [2], 'a listener on another server is notified once');
+$listener->quit;
 
 $_->assert_all_used foreach $page, $readme;
 done_testing();
