@@ -205,34 +205,49 @@ let_copy_go(Oid relid, bool was_dropped, const List *copy_relids)
 										   error->message) : 0));
 }
 
+/* Returns the donor's table of this relation's name, unless there is another copy of that table here. */
+static IncomingTable *
+new_table_named_like(const List *tables, Oid relid)
+{
+	ListCell   *cell;
+
+	foreach(cell, tables)
+	{
+		IncomingTable *table = lfirst(cell);
+
+		if (get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true)) == relid)
+			return OidIsValid(former_table_by_id(table->table_id)) ? NULL : table;
+	}
+	return NULL;
+}
+
 void
 former_tables_drop_obsolete(const List *history, const List *sorted_tables)
 {
 	List	   *copies = former_tables_remembered();
 	List	   *copy_relids = NIL;
-	List	   *taken_over = NIL;
 	ListCell   *cell;
 
-	if (copies == NIL)
-		return;
 	foreach(cell, copies)
 		copy_relids = lappend_oid(copy_relids, ((FormerCopy *) lfirst(cell))->relid);
-
-	/* If a new table has the name of a dropped one, the copy becomes that table, with its local objects. */
-	foreach(cell, sorted_tables)
-	{
-		const IncomingTable *table = lfirst(cell);
-
-		if (!OidIsValid(former_table_by_id(table->table_id)))
-			taken_over = lappend_oid(taken_over,
-									 get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true)));
-	}
 	foreach(cell, copies)
 	{
 		const FormerCopy *copy = lfirst(cell);
+		IncomingTable *successor;
 
-		if (incoming_table_by_id(sorted_tables, copy->table_id) != NULL || list_member_oid(taken_over, copy->relid))
+		if (incoming_table_by_id(sorted_tables, copy->table_id) != NULL)
 			continue;
+
+		/*
+		 * If a new table has the name, the copy becomes that table, with its local objects.  The join has not
+		 * allowed that for a table that is newer than itself, but a dropped table's rows would go anyway.
+		 */
+		successor = new_table_named_like(sorted_tables, copy->relid);
+		if (successor != NULL)
+		{
+			successor->replaces_dropped_table = missed_ddl_has_drop(history, copy->table_id);
+			continue;
+		}
 		LockRelationOid(copy->relid, AccessExclusiveLock);
 		if (former_table_by_id(copy->table_id) == copy->relid && !relation_has_replicated_schema(copy->relid))
 			let_copy_go(copy->relid, missed_ddl_has_drop(history, copy->table_id), copy_relids);

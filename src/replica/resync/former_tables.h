@@ -27,7 +27,10 @@ extern List *former_tables_remembered(void);
 /* Is the relation an earlier state of the cluster's table, without any write of its own? */
 extern bool former_table_is_only_older(uint64 table_id, Oid relid);
 
-/* In the initial sync: drops the copies that the donor's history has dropped.  Its tables are sorted by ID. */
+/*
+ * In the initial sync: drops the copies that the donor's history has dropped, except those whose names new
+ * tables have.  The donor's tables are sorted by ID.
+ */
 extern void former_tables_drop_obsolete(const List *history, const List *sorted_tables);
 
 /* Is this the initial sync of an independent server's rejoin, which knows the tables that were replicated? */

@@ -202,9 +202,9 @@ $first->sql('UPDATE quorum.table_ddl SET log_format = log_format - 100');
 # ---- by a rejoin
 migrate('CREATE TABLE item (id int PRIMARY KEY, v int, old int); INSERT INTO item VALUES (1, 1)',
 	'CREATE TABLE tag (id int PRIMARY KEY, v int DEFAULT 1); CREATE TABLE bin (id int PRIMARY KEY)',
-	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released red green draft doomed saved));
-$first->replicate(qw(item tag bin obsolete viewed released red green draft doomed saved));
-migrate('ALTER TABLE item ADD FOREIGN KEY (old) REFERENCES obsolete');
+	map { "CREATE TABLE $_ (id int PRIMARY KEY)" } qw(obsolete viewed released red green draft doomed saved reborn));
+$first->replicate(qw(item tag bin obsolete viewed released red green draft doomed saved reborn));
+migrate('ALTER TABLE item ADD FOREIGN KEY (old) REFERENCES obsolete', 'INSERT INTO reborn VALUES (1)');
 $cluster->wait_applied;
 $away->sql('CREATE VIEW items AS SELECT v FROM item; CREATE INDEX by_v ON item (v); CREATE VIEW bins AS TABLE bin;
 	CREATE TABLE box (); CREATE VIEW viewer AS TABLE viewed; CREATE VIEW reds AS TABLE red; CREATE VIEW drafts AS TABLE draft');
@@ -244,6 +244,8 @@ $idle->run(q{SET quorum.read_consistency = 'local'; BEGIN; TABLE item});
 $renaming->run('BEGIN; ALTER TABLE red RENAME TO swap; ALTER TABLE green RENAME TO red; ALTER TABLE swap RENAME TO green;
 	ALTER TABLE draft RENAME TO final; ALTER INDEX red_pkey RENAME TO swap; ALTER INDEX green_pkey RENAME TO red_pkey;
 	ALTER INDEX swap RENAME TO green_pkey; DROP TABLE doomed, saved CASCADE');
+$renaming->run(q{CREATE TABLE loaded (id int PRIMARY KEY); INSERT INTO loaded VALUES (2); SELECT quorum.replicate('loaded');
+	ALTER TABLE reborn RENAME TO swap; ALTER TABLE loaded RENAME TO reborn; DROP TABLE swap CASCADE});
 my $log_start = -s $away->logfile;
 $rejoining->send($rejoin);
 QuorumCluster::wait_until('the rejoin to get past an idle transaction, and to wait for the renames', sub {
@@ -264,6 +266,7 @@ is($away->sql(q{SELECT to_regclass('obsolete'), to_regclass('viewer'), to_regcla
 	'a dropped table goes, unless a local view needs it');
 is($away->sql(q{SELECT to_regclass('doomed'), to_regclass('my_saved')}), '|my_saved',
 	'so does one that is dropped after the node has left, unless a user has renamed it here');
+is($away->sql("SELECT (TABLE reborn), ($aside 'reborn')"), '2|', 'the rows of a table that is replaced meanwhile are not taken for local ones');
 $_->finish foreach $idle, $rejoining, $renaming;
 migrate('ALTER TABLE item ADD later int');
 $cluster->wait_applied;
@@ -301,7 +304,7 @@ $new->sql(q{UPDATE quorum.table_ddl SET place = place + 10000 WHERE statement ~ 
 migrate('ALTER TABLE bridge DROP w');
 $cluster->wait_applied;
 is($new->sql(q{SELECT string_agg(substring(statement FROM '\w+ \w+$'), ', ' ORDER BY place) FROM quorum.table_ddl}),
-	'REFERENCES region, TO tariff, TO customer, TO box, TO tag, TO final, TO red_pkey, TO green_pkey, code CASCADE, w int, DROP w', 'of old changes only the last one of each table is kept');
+	'REFERENCES region, TO tariff, TO customer, TO box, TO tag, TO final, TO red_pkey, TO green_pkey, TO reborn, code CASCADE, w int, DROP w', 'of old changes only the last one of each table is kept');
 $new->sql('SELECT quorum.leave_cluster()', timeout => 60);
 $new->{outside} = 1;
 is($new->sql('SELECT count(*) FROM quorum.table_ddl'), '0', 'a node that leaves forgets the history');
