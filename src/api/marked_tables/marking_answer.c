@@ -243,6 +243,22 @@ acceptable_copies(const List *findings)
 	return copies;
 }
 
+static void
+lock_copies(const List *copies, bool resumes, uint32 origin_id, int origin_timeout_ms)
+{
+	ListCell   *cell;
+
+	if (copies != NIL && !held_tables_block_writes(origin_id, origin_timeout_ms, copies))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot compare existing tables while the apply worker is not running"),
+				 errhint("See quorum.nodes for the state of the nodes, and retry.")));
+
+	/* An upgrade's sessions ask nobody before they read or write, so they must wait for the resumption. */
+	foreach(cell, resumes ? copies : NIL)
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+}
+
 /* ---- rows ---- */
 
 /* Returns ANSWER_BUCKETS, or NULL if the copy is empty or has the origin's rows. */
@@ -332,7 +348,8 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 	int			level = NewGUCNestLevel();
 	Marking		marking;
 	List	   *findings;
-	List	   *copies;
+	List	   *copies = NIL;
+	List	   *unlocked;
 	ListCell   *cell;
 
 	require_shared_state();
@@ -341,27 +358,25 @@ quorum_check_marking(PG_FUNCTION_ARGS)
 	(void) set_config_option("lock_timeout", psprintf("%d", timeout_ms),
 							 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 
-	/* The first look only finds what to lock, which may change while this session waits for it. */
+	/*
+	 * A look at the definitions counts only if all that it accepts was locked before.  A table can change while this
+	 * session waits for another, so a later look may find more.  A locked table keeps its name, so this ends.
+	 */
 	examine_definitions(findings, origin_id, timeout_ms);
-	copies = acceptable_copies(findings);
-	if (copies != NIL && !held_tables_block_writes(origin_id, origin_timeout_ms, copies))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot compare existing tables while the apply worker is not running"),
-				 errhint("See quorum.nodes for the state of the nodes, and retry.")));
-
-	/* An upgrade's sessions ask nobody before they read or write, so they must wait for the resumption. */
-	foreach(cell, marking.resumes ? copies : NIL)
-		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
-	foreach(cell, findings)
-		table_needs_hold(((Finding *) lfirst(cell))->needs);
-	examine_definitions(findings, origin_id, timeout_ms);
+	unlocked = acceptable_copies(findings);
+	do
+	{
+		lock_copies(unlocked, marking.resumes, origin_id, origin_timeout_ms);
+		copies = list_concat(copies, unlocked);
+		foreach(cell, findings)
+			table_needs_hold(((Finding *) lfirst(cell))->needs);
+		examine_definitions(findings, origin_id, timeout_ms);
+		unlocked = list_difference_oid(acceptable_copies(findings), copies);
+	} while (unlocked != NIL);
 	foreach(cell, findings)
 	{
 		Finding    *finding = lfirst(cell);
 
-		if (finding->refusal == NULL && finding->has_rows && !list_member_oid(copies, finding->copy))
-			finding->refusal = pstrdup("The table was created or changed there during the comparison.");
 		if (marking.resumes && finding->refusal == NULL && list_member_oid(copies, finding->copy))
 			finding->refusal = suspension_missed_change(finding->copy, list_nth(marking.tables, foreach_current_index(cell)));
 		if (marking.resumes && finding->refusal == NULL && foreach_current_index(cell) == 0)

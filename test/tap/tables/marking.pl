@@ -111,6 +111,20 @@ $marking->run('COMMIT');
 is($writing->outcome, '00000', 'a write to a copy waits for the marking') or diag($writing->error);
 $cluster->all_show('SELECT count(*) FROM flag', 2, 'and is then replicated');
 
+# ---- a copy that becomes acceptable while its node waits for the lock on another
+everywhere('CREATE TABLE awaited (id int PRIMARY KEY); CREATE TABLE fixed (id int PRIMARY KEY); INSERT INTO fixed VALUES (1)');
+$n2->sql('ALTER TABLE fixed ADD extra int');
+$writing->run('BEGIN; LOCK awaited IN ROW EXCLUSIVE MODE');
+$marking->send(q{BEGIN; SELECT quorum.replicate_tables('{awaited,fixed}')});
+QuorumCluster::wait_until('the comparison to wait', sub {
+	$n2->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'awaited'::regclass AND NOT granted});
+});
+$writing->run('ALTER TABLE fixed DROP extra; COMMIT');
+is($marking->outcome, '00000', 'a copy that is fixed during the comparison is accepted') or diag($marking->error);
+is($n2->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'fixed'::regclass AND mode = 'ShareRowExclusiveLock'}), 1,
+	'and locked like the others');
+$marking->run('COMMIT');
+
 # ---- a copy that is created after the comparison
 $n1->sql('CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (1)');
 $marking->run(q{BEGIN; SELECT quorum.replicate('late')});
