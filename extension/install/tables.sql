@@ -130,7 +130,7 @@ REVOKE ALL ON FUNCTION quorum.resume_tables(bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.resume_tables(bool) TO quorum_admin;
 COMMENT ON FUNCTION quorum.resume_tables(bool) IS
 	'shares the suspended tables again; with overwrite, upgraded copies that have other rows get '
-	'those of this node';
+	'those of this node. On a node that has missed that call, confirms that it is upgraded';
 
 /* ---- the view ---- */
 

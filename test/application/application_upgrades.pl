@@ -161,7 +161,7 @@ foreach my $round ('up', 'down')
 		$n3->start;
 		QuorumCluster::wait_until('n3 to ask for its upgrade',
 			sub { $n3->sql(q{SELECT node_name FROM quorum.problems WHERE problem = 'not_upgraded'}) eq $n3->name });
-		run_on($n3, $upgrade);
+		run_on($n3, $_) foreach $upgrade, $resume;
 	}
 	$cluster->wait_applied;
 

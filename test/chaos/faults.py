@@ -342,8 +342,14 @@ def _upgrade_suspended_tables(nemesis, absent):
         return nemesis.insist(lambda: state(server) == [('suspended',)] and server.attempt(upgrade) is not None)
 
     def waits(server):
-        return nemesis.insist(lambda: server.attempt(
-            f"SELECT FROM quorum.problems WHERE node_name = '{server.name}' AND problem = 'not_upgraded'", 5))
+        return server.attempt(
+            f"SELECT FROM quorum.problems WHERE node_name = '{server.name}' AND problem = 'not_upgraded'", 5)
+
+    def is_active(server):
+        """A disturbance can make any server miss the resumption."""
+        if waits(server):
+            server.attempt('SELECT quorum.resume_tables()')
+        return state(server) == [('active',)]
 
     for each in absent:
         cluster.blocked.add(each)
@@ -353,8 +359,8 @@ def _upgrade_suspended_tables(nemesis, absent):
                   and reaches(rng.choice(present), 'active', 'SELECT quorum.resume_tables()'))
     for each in absent:
         each.start()
-    if not (is_resumed and all(waits(each) and is_upgraded(each) for each in absent)
-            and nemesis.insist(lambda: all(state(each) == [('active',)] for each in cluster.nodes))):
+    if not (is_resumed and all(nemesis.insist(lambda: waits(each)) and is_upgraded(each) for each in absent)
+            and nemesis.insist(lambda: all(is_active(each) for each in cluster.nodes))):
         nemesis.episode.oracles.hang('the tables cannot be suspended, upgraded and resumed',
                                      [each.name for each in absent])
 

@@ -241,7 +241,8 @@ sub miss_upgrade
 	OperatedCluster::await('the request for the upgrade', sub {
 		grep { $_ ne $machine->name } $cluster->look($machine, q{SELECT node_name FROM quorum.problems WHERE problem = 'not_upgraded'});
 	});
-	return $cluster->execute($machine, $migration);
+	$cluster->execute($machine, $migration);
+	return $cluster->execute($machine, 'SELECT quorum.resume_tables()');
 }
 
 # ---- dumps

@@ -16,7 +16,10 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
 #include "base/node/log_format.h"
+#include "base/node/shmem.h"
 #include "base/util/internal_query.h"
+#include "base/util/wait.h"
+#include "ipc/status/node_problems.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
@@ -26,6 +29,8 @@
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
+
+#define LATE_POLL_MS 100
 
 PG_FUNCTION_INFO_V1(quorum_suspend_tables);
 PG_FUNCTION_INFO_V1(quorum_resume_tables);
@@ -134,6 +139,51 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/* Why apply has stopped at a resumption that this node has missed; NULL if it has not. */
+static const char *
+why_not_upgraded(NodeProblems *problems)
+{
+	node_problems_get(problems);
+	return (problems->kinds & PROBLEM_BIT(PROBLEM_NOT_UPGRADED)) != 0 ? problems->details[PROBLEM_NOT_UPGRADED] : NULL;
+}
+
+/*
+ * Returns false unless this node has missed the resumption.  The confirmation lasts for one attempt of the apply
+ * worker.  If it lasted longer, a call that came too early would let the node continue in the middle of its upgrade.
+ */
+static bool
+resume_late(bool overwrite)
+{
+	NodeProblems *problems = palloc(sizeof(NodeProblems));
+	uint64		table_id = suspended_tables_first_id();
+	const char *reason;
+	ListCell   *cell;
+
+	if (table_id == 0 || why_not_upgraded(problems) == NULL)
+		return false;
+	foreach(cell, suspended_tables_list())
+		check_caller_may_replicate(lfirst_oid(cell));
+	upgrade_confirm(table_id, overwrite);
+
+	/* The next attempt has another result than this one, whether it succeeds or fails. */
+	node_problem_set(PROBLEM_NOT_UPGRADED, SUSPENSION_AWAITS_CALL);
+	for (;;)
+	{
+		reason = why_not_upgraded(problems);
+		if (!suspended_table_has_id(table_id))
+			return true;
+		if (reason == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("could not resume the tables on this node"),
+					 errdetail_internal("%s", shmem_last_error()),
+					 errhint("Fix the cause, and repeat the call.")));
+		if (strcmp(reason, SUSPENSION_AWAITS_CALL) != 0)
+			suspension_report_not_upgraded(reason);
+		wait_a_moment(LATE_POLL_MS, WAIT_READ);
+	}
+}
+
 Datum
 quorum_resume_tables(PG_FUNCTION_ARGS)
 {
@@ -145,6 +195,9 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument of quorum.resume_tables() must not be null")));
 	marking.overwrite = PG_GETARG_BOOL(0);
+	require_shared_state();
+	if (resume_late(marking.overwrite))
+		PG_RETURN_VOID();
 	begin_call("quorum.resume_tables()");
 	if (!suspended_tables_exist())
 		ereport(ERROR,

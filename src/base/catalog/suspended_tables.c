@@ -2,7 +2,7 @@
  * suspended_tables.c
  *	  Reads and changes quorum.suspended_table and quorum.suspended_key; see the header.
  *
- * Locks: ACCESS EXCLUSIVE on a table that is released; an advisory lock that upgrade sessions share.
+ * Locks: ACCESS EXCLUSIVE on a table that is released; an advisory lock that confirms an upgrade.
  */
 #include "postgres.h"
 
@@ -17,7 +17,6 @@
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/internal_query.h"
-#include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 
@@ -151,37 +150,35 @@ suspended_tables_release_all(void)
 		suspended_table_release(lfirst_oid(cell));
 }
 
-/* ---- upgrade sessions ---- */
+/* ---- confirming an upgrade ---- */
 
+uint64
+suspended_tables_first_id(void)
+{
+	char	   *id = suspended_tables_are_supported() ? run("SELECT min(table_id) FROM quorum.suspended_table") : NULL;
+
+	return id != NULL ? (uint64) strtoi64(id, NULL, 10) : 0;
+}
+
+/* The tag has a table's ID, so that a confirmation does not count for a later suspension too. */
 static bool
-lock_upgrades(LOCKMODE mode, bool for_session)
+lock_confirmation(uint64 table_id, LOCKMODE mode, bool dont_wait)
 {
 	LOCKTAG		tag;
 
-	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, 0, 0, UPGRADE_LOCK_CLASS);
-	return LockAcquire(&tag, mode, for_session, true) != LOCKACQUIRE_NOT_AVAIL;
-}
-
-/* This never waits: a resumption that has excluded the upgrades has locked the tables too. */
-void
-upgrade_session_note(void)
-{
-	(void) lock_upgrades(ShareLock, true);
+	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, (uint32) (table_id >> 32), (uint32) table_id, UPGRADE_LOCK_CLASS);
+	return LockAcquire(&tag, mode, false, dont_wait) != LOCKACQUIRE_NOT_AVAIL;
 }
 
 void
-upgrade_session_note_if_locked(void)
+upgrade_confirm(uint64 table_id, bool overwrite)
 {
-	ListCell   *cell;
-
-	foreach(cell, list_concat(own_locks_list(AccessExclusiveLock), own_locks_list(ShareLock)))
-		if (OidIsValid(get_trigger_oid(lfirst_oid(cell), COPY_TRIGGER_NAME, true)) &&
-			relation_is_suspended(lfirst_oid(cell)))
-			upgrade_session_note();
+	(void) lock_confirmation(table_id, overwrite ? RowShareLock : AccessShareLock, false);
 }
 
 bool
-upgrade_sessions_exclude(void)
+upgrade_is_confirmed(bool with_overwrite)
 {
-	return lock_upgrades(ExclusiveLock, false);
+	/* EXCLUSIVE conflicts only with the stronger of the two modes above. */
+	return !lock_confirmation(suspended_tables_first_id(), with_overwrite ? ExclusiveLock : AccessExclusiveLock, true);
 }

@@ -54,11 +54,11 @@ extern char *suspended_table_had_row(Oid relid, const char *alias);
 extern void suspended_table_release(Oid relid);
 extern void suspended_tables_release_all(void);
 
-/* A session that has changed a suspended table counts as an upgrade in progress until it ends. */
-extern void upgrade_session_note(void);
-extern void upgrade_session_note_if_locked(void);	/* if it has locked one as DDL does */
+/* The lowest of their IDs, which identifies the suspension; 0 if nothing is suspended. */
+extern uint64 suspended_tables_first_id(void);
 
-/* False while there is such a session.  Otherwise none begins until the end of the transaction. */
-extern bool upgrade_sessions_exclude(void);
+/* Tells the apply worker, until the end of the transaction, that this node's upgrade is complete. */
+extern void upgrade_confirm(uint64 table_id, bool overwrite);
+extern bool upgrade_is_confirmed(bool with_overwrite);
 
 #endif							/* QUORUM_SUSPENDED_TABLES_H */

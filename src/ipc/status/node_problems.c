@@ -132,7 +132,8 @@ const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT] = {
 	},
 	[PROBLEM_NOT_UPGRADED] = {
 		"not_upgraded", "waits for its upgrade, because the suspended tables were resumed without it",
-		"Run the application's upgrade on that node, with quorum.ddl set to local. The node then continues by itself."
+		"Run the application's upgrade on that node, with quorum.ddl set to local. Then call "
+		"quorum.resume_tables() there."
 	},
 	[PROBLEM_LOCAL_OBJECT_BLOCKS] = {
 		"local_object_blocks", "waits because a local object blocks a replicated change",

@@ -286,8 +286,6 @@ guard_utility(UtilityCall *call)
 	utility_goes_on(call);
 	if (!equal(checked, relations_of(names)))
 		check_statement(statement);
-	if (quorum_ddl == DDL_LOCAL && !am_apply_worker && IsTransactionState() && !IsA(statement, TransactionStmt))
-		upgrade_session_note_if_locked();
 }
 
 /* The table whose capture or TRUNCATE trigger this is; InvalidOid if it is another trigger. */

@@ -184,18 +184,20 @@ why_copy_is_behind(Oid relid, const NewTable *table, bool overwrite)
 	error = table_try(compare_copy, &comparison, true);
 	if (error != NULL)
 		return psprintf("The new definition cannot be created here: %s.", error->message);
-	if (comparison.difference != NULL || table_sum_equal(existing_copy_sums(relid, 0), &table->sum))
+	if (comparison.difference != NULL || overwrite || table_sum_equal(existing_copy_sums(relid, 0), &table->sum))
 		return comparison.difference;
-	if (!overwrite)
-		return "The rows differ. If the upgrade is complete, quorum.resync() replaces them.";
-
-	/* Rows that differ anyway do not show whether the last migration has run. */
-	return upgrade_sessions_exclude() ? NULL : "A session that has changed suspended tables is still connected.";
+	if (!upgrade_is_confirmed(true))
+		return "The rows differ. If the upgrade is complete, call quorum.resume_tables(overwrite => true) on this "
+			"node, which then gets the cluster's rows.";
+	(void) existing_copy_take_rows(relid, table, true); /* empties the copy, so that the marking fills it */
+	return NULL;
 }
 
 void
 suspension_require_upgrade(const Marking *marking)
 {
+	/* Asked first, so that a new confirmation waits for an attempt that may have seen an unfinished upgrade. */
+	bool		is_confirmed = !suspended_tables_exist() || upgrade_is_confirmed(false);
 	const char *reason = suspension_other_tables(marking);
 	List	   *suspended = suspended_tables_list();
 	ListCell   *cell;
@@ -210,8 +212,10 @@ suspension_require_upgrade(const Marking *marking)
 		if (reason != NULL)
 			reason = psprintf("Table \"%s\": %s", ((NewTable *) lfirst(cell))->table_name, reason);
 	}
-	if (reason != NULL)
-		suspension_report_not_upgraded(reason);
+
+	/* Nothing in the tables shows whether a migration is still to come, not even equal rows. */
+	if (reason != NULL || !is_confirmed)
+		suspension_report_not_upgraded(reason != NULL ? reason : SUSPENSION_AWAITS_CALL);
 }
 
 void
@@ -222,7 +226,7 @@ suspension_report_not_upgraded(const char *reason)
 			 errmsg(NOT_UPGRADED),
 			 errdetail_internal("%s", reason),
 			 errhint("Run the application's upgrade on this node, with quorum.ddl set to \"local\". "
-					 "The node then continues automatically.")));
+					 "Then call quorum.resume_tables() on this node.")));
 }
 
 const char *

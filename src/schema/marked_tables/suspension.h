@@ -8,7 +8,10 @@
  * Both are kept in the history of marked tables, so that a resync treats them as the log does.
  *
  * A node must not take the upgraded tables before its own upgrade has run.  That would then fail, or
- * convert the shared rows a second time.  Process: client backends and apply workers.
+ * convert the shared rows a second time.  Only the user knows when an upgrade is complete, and says so by calling
+ * quorum.resume_tables().  That call counts for the nodes that it reaches.  Each other node needs its own.
+ *
+ * Process: client backends and apply workers.
  */
 #ifndef QUORUM_SUSPENSION_H
 #define QUORUM_SUSPENSION_H
@@ -32,7 +35,11 @@ extern void suspension_apply(WriteSetReader *reader, uint64 table_id);
 extern char *suspension_other_tables(const Marking *marking);
 extern char *suspension_missed_change(Oid relid, const NewTable *table);
 
-/* On a node that the origin has not asked: raises an error until it is upgraded, and then locks its tables. */
+/*
+ * On a node that the origin has not asked: raises an error unless the node is upgraded and a session is confirming
+ * that, and then locks its tables.
+ */
+#define SUSPENSION_AWAITS_CALL "If the upgrade is complete, call quorum.resume_tables() on this node."
 extern void suspension_require_upgrade(const Marking *marking);
 pg_noreturn extern void suspension_report_not_upgraded(const char *reason);
 

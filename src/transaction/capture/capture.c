@@ -610,7 +610,6 @@ quorum_capture_truncate(PG_FUNCTION_ARGS)
 			refuse_copy(trigger->tg_relation);
 		if (quorum_ddl != DDL_LOCAL)
 			report_suspended_table(RelationGetRelid(trigger->tg_relation));
-		upgrade_session_note();
 		return PointerGetDatum(NULL);
 	}
 	if (!CALLED_AS_TRIGGER(fcinfo) || !TRIGGER_FIRED_BY_TRUNCATE(trigger->tg_event))

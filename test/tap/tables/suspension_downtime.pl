@@ -7,13 +7,13 @@ use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
-use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
 	conf => "quorum.check_interval = 0\nquorum.log_keep_size = 16MB\nquorum.log_retention_size = 32MB\n");
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->wait_for_newest_log_format;
 my $local = q{SET quorum.ddl = 'local';};
+my ($resume, $overwrite) = map { "SELECT quorum.resume_tables($_)" } '', 'overwrite => true';
 my $prices = 'SELECT sum(price) FROM plan';
 my $state = q{SELECT state FROM quorum.tables WHERE table_name = 'plan'};
 
@@ -33,8 +33,10 @@ sub n3_waits
 
 sub n3_continues
 {
-	my ($sum, $name) = @_;
-	QuorumCluster::wait_until('n3 to continue', sub { $n3->sql($state) eq 'active' && problem_of_n3('not_upgraded') eq '' });
+	my ($sum, $name, $call) = @_;
+	is($n3->sqlstate($call // $resume), '', 'a call on the late node ends its wait');
+	is($n3->sql($state), 'active', 'and returns when its tables are shared');
+	QuorumCluster::wait_until('the problem to end', sub { problem_of_n3('not_upgraded') eq '' });
 	$cluster->wait_applied;
 	$cluster->all_show($prices, $sum, $name);
 	is($n3->sql('SELECT count(*) FROM invoice JOIN plan ON id = plan'), 1, 'its local row still has its plan');
@@ -43,13 +45,13 @@ sub n3_continues
 
 sub upgrade_without_n3
 {
-	my ($sql, $overwrite) = @_;
+	my ($sql, $call) = @_;
 	$n3->kill9(all => 1);
 	$cluster->wait_for_leader(not => $n3);
 	$n1->sql('UPDATE plan SET price = price + 1; SELECT quorum.suspend_tables()');
 	$cluster->wait_applied;
 	$_->sql("$local $sql") foreach $n1, $n2;
-	$n2->sql("SELECT quorum.resume_tables($overwrite)");
+	$n2->sql($call);
 	return $cluster->wait_applied;
 }
 
@@ -87,31 +89,40 @@ $cluster->wait_applied;
 
 # ---- from the log
 my $cents = 'UPDATE plan SET price = price * 100';
-upgrade_without_n3($cents, 'true');
+upgrade_without_n3($cents, $overwrite);
 $n3->start;
 n3_waits(qr/rows have changed/, 'overwrite does not skip a migration of rows');
 $n1->sql('UPDATE plan SET price = price');
 is($n3->sqlstate($_), '25006', "$_ does not use rows that may have changed since the resumption")
   foreach $prices, 'COPY plan TO STDOUT', 'INSERT INTO invoice VALUES (1)';
 is($n3->sql("SET quorum.read_consistency = 'local'; $prices"), 5, 'unless the session allows that');
+$n3->refuses('a call before the upgrade fails', $resume, '55000', qr/not upgraded yet.*rows have changed/s);
+$n3->sql('CREATE ROLE stranger; GRANT EXECUTE ON FUNCTION quorum.resume_tables TO stranger');
+$n3->refuses('only an owner ends the wait', "SET ROLE stranger; $resume", '42501', qr/must be owner/);
 $n3->sql("$local $cents");
 n3_continues(500, 'it has run once');
 
 my $add = q{CREATE TYPE tier AS ENUM ('free'); ALTER TABLE plan ADD tier tier, ADD token uuid UNIQUE DEFAULT gen_random_uuid()};
 my $double = 'UPDATE plan SET price = price * 2';
-upgrade_without_n3("$add; $double", 'true');
+upgrade_without_n3("$add; $double", $overwrite);
 $n3->start;
 n3_waits(qr/tier/, 'a node waits for a missing type');
-my $upgrade = WaitingSession->new($n3);
-$upgrade->run("$local $add");
-n3_waits(qr/still connected/, 'and for the end of the upgrade');
-$upgrade->run($double);
-$upgrade->finish;
-n3_continues(1002, 'whose last migration has stayed local');
+$n3->sql("$local $add");
+QuorumCluster::wait_until('n3 to find the new columns', sub { problem_of_n3('not_upgraded') =~ /resume_tables|^$/ });
+is($n3->sql($state), 'suspended', 'it also waits between two migrations that have their own connections');
+$n3->sql("$local $double");
+n3_continues(1002, 'so the last migration has stayed local');
+
+upgrade_without_n3('UPDATE plan SET price = price - 1', $resume);
+$n3->start;
+n3_waits(qr/rows have changed/, 'without overwrite a node waits too');
+$n3->sql("$local UPDATE plan SET price = 7");
+$n3->refuses('other rows are not replaced unasked', $resume, '55000', qr/rows differ.*overwrite/s);
+n3_continues(1002, "overwrite on the late node takes the cluster's rows", $overwrite);
 
 # ---- by a resync
 my $rename = 'ALTER TABLE plan RENAME token TO secret; UPDATE plan SET price = price * 10';
-compact_log(upgrade_without_n3($rename, 'false'));
+compact_log(upgrade_without_n3($rename, $resume));
 my $log_start = -s $n3->logfile;
 $n3->start;
 n3_waits(qr/secret/, 'a resync waits too');
