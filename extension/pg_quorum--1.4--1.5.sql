@@ -195,7 +195,8 @@ CREATE TABLE quorum.suspended_table
 	table_name      name NOT NULL,
 	newest_oid      oid NOT NULL,
 	shared_checksum text NOT NULL,
-	own_checksum    text NOT NULL
+	own_checksum    text NOT NULL,
+	is_stale        boolean NOT NULL
 );
 REVOKE ALL ON quorum.suspended_table FROM PUBLIC;
 COMMENT ON TABLE quorum.suspended_table IS
@@ -208,6 +209,8 @@ COMMENT ON COLUMN quorum.suspended_table.newest_oid IS 'objects with a later OID
 COMMENT ON COLUMN quorum.suspended_table.shared_checksum IS 'of the cluster''s rows at the suspension';
 COMMENT ON COLUMN quorum.suspended_table.own_checksum IS
 	'of this node''s rows then, which are older if it learned of the suspension in a resync';
+COMMENT ON COLUMN quorum.suspended_table.is_stale IS
+	'this node has skipped commits to the table, and lacks them until the resumption';
 
 CREATE TABLE quorum.suspended_key
 (
@@ -221,6 +224,28 @@ COMMENT ON TABLE quorum.suspended_key IS
 	'internal: the rows that existed at the suspension, and so are the same rows on all nodes';
 COMMENT ON COLUMN quorum.suspended_key.relation IS 'the suspended table';
 COMMENT ON COLUMN quorum.suspended_key.key_hash IS 'a hash of the row''s primary key';
+
+CREATE FUNCTION quorum.table_past(
+	table_id bigint, part_name text, OUT was_suspended bool, OUT had_other_id bool, OUT had_part bool)
+	LANGUAGE sql STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+	/* The records are operations of a write set; see src/log/entries/writeset.h. */
+	SELECT EXISTS (SELECT FROM quorum.table_ddl AS h WHERE h.table_id = $1 AND substr(record, 1, 1) = 'z'),
+		   EXISTS (SELECT FROM quorum.replicated_table AS r, quorum.table_ddl AS h,
+						convert_to(r.schema_name, getdatabaseencoding()) AS s,
+						convert_to(r.table_name, getdatabaseencoding()) AS t
+				   WHERE r.table_id = $1 AND h.table_id <> $1
+					 AND position('C' || int8send(h.table_id) || int4send(length(s)) || s
+								  || int4send(length(t)) || t IN record) = 1),
+		   EXISTS (SELECT FROM quorum.table_ddl AS h, unnest('{+,-}'::text[]) AS sign
+				   WHERE h.table_id = $1 AND change_id <> 0
+					 AND position(convert_to(sign || $2 || chr(10), getdatabaseencoding()) IN record) > 0)
+$$;
+REVOKE ALL ON FUNCTION quorum.table_past(bigint, text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.table_past(bigint, text) TO quorum_admin;
+COMMENT ON FUNCTION quorum.table_past(bigint, text) IS
+	'internal: tells a joining node whether a table was suspended, whether another one was marked '
+	'under its name, and whether a migration has created or dropped that constraint or index';
 
 CREATE FUNCTION quorum.suspend_tables() RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_suspend_tables' LANGUAGE C VOLATILE;

@@ -35,6 +35,7 @@
 #include "api/cluster/physical_copy.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/node/config.h"
 #include "base/node/former_member.h"
 #include "base/node/shmem.h"
@@ -43,6 +44,7 @@
 #include "base/util/lock_timer.h"
 #include "base/util/relation_name.h"
 #include "replica/resync/former_tables.h"
+#include "schema/marked_tables/suspension.h"
 #include "tables/definitions/name_conflicts.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/writer.h"
@@ -203,6 +205,24 @@ shares_history_with(PeerConnection *leader)
 				   psprintf(INT64_FORMAT, own.branch)})->row_count > 0;
 }
 
+/* Also if this server has missed the suspension, and whether or not the cluster has resumed the tables since. */
+static void
+refuse_suspended_tables(PeerConnection *leader)
+{
+	List	   *copies = list_concat(former_tables_remembered(), former_tables_list());
+	ListCell   *cell;
+
+	if (suspended_tables_exist())
+		suspension_refuse_rejoin();
+	foreach(cell, peer_extension_is_at_least(leader, "1.5") ? copies : NIL)
+	{
+		const char *table_id = psprintf(INT64_FORMAT, (int64) ((FormerCopy *) lfirst(cell))->table_id);
+
+		if (peer_query(leader, "SELECT FROM quorum.table_past($1, '') WHERE was_suspended", 1, &table_id)->row_count > 0)
+			suspension_refuse_rejoin();
+	}
+}
+
 /* What the initial sync has done with the copies of tables that the cluster no longer has. */
 static void
 report_obsolete_copies(const List *copies, const List *names)
@@ -293,6 +313,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	writer_await_start();
 	writer_outlive_change();
 	leader = connect_to_leader(via);
+	refuse_suspended_tables(leader);
 	renames = missed_renames(leader);
 	has_same_history = shares_history_with(leader);
 	remove_predecessors(leader, node_name, conninfo);
@@ -304,6 +325,8 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 		copies = former_tables_remembered();	/* an earlier call has left already */
 	foreach(cell, copies)
 		names = lappend(names, qualified_name_of(((FormerCopy *) lfirst(cell))->relid));
+	if (suspended_tables_exist())	/* since the first check */
+		suspension_refuse_rejoin();
 	leave_to_rejoin();
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));

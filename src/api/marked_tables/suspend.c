@@ -204,6 +204,12 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("no table is suspended on this node"),
 				 errhint("See quorum.tables. A node that has joined after quorum.suspend_tables() cannot resume the tables.")));
+	if (stale_tables_exist())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot resume the tables from a node whose rows are stale"),
+				 errdetail("This node has missed commits from before the suspension."),
+				 errhint("Call quorum.resume_tables(overwrite => true) on a node that has them. See quorum.problems.")));
 
 	/* An older local table has each server's own rows, and `overwrite` was not meant for those. */
 	replicate_together(internal_query_oids(psprintf(RESUMED_RELIDS, marking.overwrite ? REFERENCES_NEW_TABLE : "true")),

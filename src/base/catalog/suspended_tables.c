@@ -72,8 +72,8 @@ char *
 suspended_tables_describe(void)
 {
 	return !suspended_tables_are_supported() ? NULL :
-		run("SELECT string_agg(format('%I.%I', schema_name, table_name), ', ' ORDER BY schema_name, table_name)"
-			" FROM quorum.suspended_table");
+		run("SELECT string_agg(format('%I.%I%s', schema_name, table_name, CASE WHEN is_stale THEN ' (stale)' END),"
+			" ', ' ORDER BY schema_name, table_name) FROM quorum.suspended_table");
 }
 
 /* Our own statements are exempt: the comparison before a resumption alters the table, and rolls that back. */
@@ -108,13 +108,22 @@ suspended_table_add(Oid relid, uint64 table_id, const char *shared_sum, const ch
 {
 	replicated_table_leave_copy(relid, SUSPENDED_TRIGGER_ARGUMENT);
 	(void) run(psprintf("INSERT INTO quorum.suspended_table"
-						" SELECT " INT64_FORMAT ", c.oid, nspname, relname, %u, %s, %s"
+						" SELECT " INT64_FORMAT ", c.oid, nspname, relname, %u, %s, %s, false"
 						" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace WHERE c.oid = %u",
 						(int64) table_id, get_trigger_oid(relid, COPY_TRIGGER_NAME, false),
 						quote_literal_cstr(shared_sum), quote_literal_cstr(own_sum), relid));
 	(void) run(psprintf("INSERT INTO quorum.suspended_key SELECT %u::oid, %s FROM ONLY %s AS t",
 						relid, key_hash(relid, "t"), qualified_name_of(relid)));
 	replicated_tables_invalidate();
+}
+
+void
+suspended_tables_note_stale(bool are_all_stale)
+{
+	if (suspended_tables_exist() &&
+		run(psprintf("UPDATE quorum.suspended_table SET is_stale = true WHERE own_checksum <> shared_checksum OR %s"
+					 " RETURNING 1", are_all_stale ? "true" : "false")) != NULL)
+		replicated_tables_invalidate();
 }
 
 char *

@@ -47,6 +47,9 @@ pg_noreturn extern void report_suspended_table(Oid relid);
 /* The caller has locked the table.  The checksums are those of the cluster's rows and of this node's. */
 extern void suspended_table_add(Oid relid, uint64 table_id, const char *shared_sum, const char *own_sum);
 
+/* For a resync, which brings no rows for these tables: notes those whose rows were not the cluster's, or all. */
+extern void suspended_tables_note_stale(bool are_all_stale);
+
 /* An SQL condition: did the row with this alias exist at the suspension?  "false" for other tables. */
 extern char *suspended_table_had_row(Oid relid, const char *alias);
 

@@ -235,6 +235,18 @@ suspension_stops_apply(const ErrorData *error)
 	return error->message_id != NULL && strcmp(error->message_id, NOT_UPGRADED) == 0 ? error->detail : NULL;
 }
 
+void
+suspension_refuse_rejoin(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot rejoin with tables that have been suspended"),
+			 errdetail("The application's upgrade must run on this server before it shares the tables again."),
+			 errhint("Call quorum.leave_cluster(force => true), or quorum.release_server() if the server has left "
+					 "already. Complete the upgrade here. When the cluster has resumed the tables, remove the old "
+					 "member, and call quorum.join_cluster(..., keep_rows => true).")));
+}
+
 /* ---- resuming ---- */
 
 void

@@ -46,6 +46,9 @@ pg_noreturn extern void suspension_report_not_upgraded(const char *reason);
 /* The detail of that error; NULL for any other. */
 extern const char *suspension_stops_apply(const ErrorData *error);
 
+/* A rejoin leaves the cluster first, and so forgets the suspension.  It could not wait for the upgrade. */
+pg_noreturn extern void suspension_refuse_rejoin(void);
+
 /* On every node, with the marking. */
 extern void suspension_end(const Marking *marking);
 

@@ -2,6 +2,7 @@
  * quarantine.c
  *	  Refuses statements that use a table whose copy on this node is known to differ from that of a majority (base/catalog/table_health.h).
  *	  The same goes for all replicated tables while the initial sync is unfinished (base/catalog/unfinished_copy.h).
+ *	  Stale suspended tables are a prefix of the log, so only linearizable reads of those are refused.
  *
  * Process: client backend, parallel workers, any other that runs queries; not the apply worker.  Whatever the read consistency:
  * local reads promise a prefix of the log, and rows that differ are none.  Maintenance goes through (VACUUM, REINDEX), and so do
@@ -26,11 +27,13 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/hook_call.h"
 #include "base/util/relation_name.h"
+#include "base/util/run_sql.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/written_tables.h"
 #include "transaction/reads/read_barrier.h"
@@ -41,7 +44,7 @@ static bool
 may_be_quarantined(void)
 {
 	return !am_apply_worker && IsTransactionState() && in_quorum_database() &&
-		(replicated_tables_quarantined() || copy_is_unfinished_for_snapshot());
+		(replicated_tables_quarantined() || stale_tables_exist() || copy_is_unfinished_for_snapshot());
 }
 
 /* A table of a replicated schema exists before it is registered. */
@@ -71,6 +74,15 @@ refuse_if_quarantined(Oid relid)
 	char	   *name;
 
 	refuse_if_half_copied(relid);
+
+	/* The upgrade needs the table, and so does the comparison before the resumption. */
+	if (quorum_read_consistency == READ_LINEARIZABLE && quorum_ddl != DDL_LOCAL && !sql_is_running() &&
+		relation_is_stale(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("suspended table \"%s\" is stale on this node", get_rel_name(relid)),
+				 errdetail("The node has missed commits, and gets their rows when the tables are resumed."),
+				 errhint("Connect to another node. SET quorum.read_consistency = 'local' reads what this node has.")));
 	table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
 	if (table == NULL || table->quarantined_index == 0)
 		return;

@@ -7,6 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
 	conf => "quorum.check_interval = 0\nquorum.log_keep_size = 16MB\nquorum.log_retention_size = 32MB\n");
@@ -130,11 +131,84 @@ $n3->sql("$local $rename");
 n3_continues(10_030, 'and then brings the rows that the node has missed');
 like(slurp_file($n3->logfile, $log_start), qr/copying the replicated tables/, 'the log was gone');
 
-# ---- leaving
+# ---- a resync during the suspension
+sub resync_n3_after
+{
+	my (@statements) = @_;
+	$n3->kill9(all => 1);
+	$cluster->wait_for_leader(not => $n3);
+	$n1->sql($_) foreach @statements;
+	compact_log($cluster->wait_applied);
+	$n3->start;
+	$cluster->wait_applied;
+
+	# The consensus worker restarts after a resync.  The call fails in any case, or is rolled back.
+	return QuorumCluster::wait_until('n3 to have a quorum', sub { $n3->sqlstate("BEGIN; $resume; ROLLBACK") ne '25006' });
+}
+
+resync_n3_after('UPDATE plan SET price = 1', 'SELECT quorum.suspend_tables()');
+$n3->refuses("$_ does not use rows that lack a commit", $_, '25006', qr/stale/)
+  foreach $prices, 'COPY plan TO STDOUT', 'INSERT INTO invoice VALUES (1)';
+is($n3->sql("SET quorum.read_consistency = 'local'; $prices"), 10_030, 'unless the session allows that');
+$n3->refuses("they do not replace the other nodes' rows", "BEGIN; $overwrite; ROLLBACK", '55000', qr/stale/);
+$_->sql("$local $double") foreach $cluster->nodes;
+$n1->sql($overwrite);
+$cluster->all_show($prices, 2, 'the resumption brings the missing commit');
+
 $n1->sql('SELECT quorum.suspend_tables()');
 $cluster->wait_applied;
+resync_n3_after($resume, 'UPDATE plan SET price = 3', 'SELECT quorum.suspend_tables()');
+$n3->refuses('rows from an earlier suspension are stale too', $prices, '25006', qr/stale/);
+$n3->sql("$local CREATE TABLE next AS TABLE plan; ALTER TABLE plan RENAME TO old; ALTER TABLE next RENAME TO plan");
+$n3->refuses('also in a table that has taken the name', $prices, '25006', qr/stale/);
+$n3->sql("$local DROP TABLE plan; ALTER TABLE old RENAME TO plan");
+$_->sql("$local UPDATE plan SET price = price + 1") foreach $cluster->nodes;
+$n1->sql($overwrite);
+$cluster->all_show($prices, 4, 'until the resumption');
+
+# ---- rejoining and leaving
+my $arguments = sprintf(q{'n3', '%s', via => '%s'}, $n3->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator'));
+my $rejoin = "CALL quorum.rejoin_cluster($arguments)";
+$n3->kill9(all => 1);
+$cluster->wait_for_leader(not => $n3);
+$n1->sql(q{SELECT quorum.remove_node('n3')});
+$n1->sql('SELECT quorum.suspend_tables()');
+$cluster->wait_applied;
+$_->sql("$local $double") foreach $n1, $n2;
+$n1->sql($resume);
+$n3->start;
+$n3->refuses('a rejoin does not skip an upgrade that the node has missed', $rejoin, '55000', qr/suspended.*leave_cluster/s);
+$n3->sql('SELECT quorum.leave_cluster(force => true)');
+$n3->sql("$local $double");
+$n3->sql("SELECT quorum.join_cluster($arguments, keep_rows => true)", timeout => 120);
+$cluster->all_show($prices, 8, 'it joins after its upgrade');
+
+$n3->sql('CREATE VIEW secrets AS SELECT secret FROM plan');
+$n3->kill9(all => 1);
+$cluster->wait_for_leader(not => $n3);
+$n1->sql(q{SELECT quorum.remove_node('n3')});
+$n1->sql('ALTER TABLE plan DROP secret');
+$n3->start;
+my $session = WaitingSession->new($n3);
+$session->send($rejoin);
+my $last_error = 'SELECT last_error FROM quorum.status';
+QuorumCluster::wait_until('the view to block the rejoin', sub { $n3->sql($last_error) =~ /secrets/ });
+$n1->sql($_) foreach 'SELECT quorum.suspend_tables()', $resume;
+QuorumCluster::wait_until('the initial sync to see the suspension', sub { $n3->sql($last_error) =~ /have been suspended/ });
+$n3->sql(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ^@ 'CALL quorum.rejoin'});
+$session->finish;
+$n3->refuses('a suspension during the rejoin counts too', $rejoin, '55000', qr/suspended.*leave_cluster/s);
+$n3->sql('SELECT quorum.leave_cluster(force => true)');
+$n3->sql('ALTER TABLE plan DROP secret CASCADE');
+$n1->sql(q{SELECT quorum.remove_node('n3')});
+$n3->sql("SELECT quorum.join_cluster($arguments, keep_rows => true)", timeout => 120);
+
+$n1->sql('SELECT quorum.suspend_tables()');
+$cluster->wait_applied;
+$n3->refuses('a rejoin does not end a suspension', $rejoin, '55000', qr/suspended.*leave_cluster/s);
+is($n3->sqlstate('UPDATE plan SET price = 0'), '25006', 'the refusal changes nothing');
 $n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
 is($n3->sqlstate('UPDATE plan SET price = 0'), '', 'a server that leaves has ordinary tables');
-$n1->sql('SELECT quorum.resume_tables()');
+$n1->sql($resume);
 
 done_testing();
