@@ -29,9 +29,6 @@
 #include "log/rows/type_labels.h"
 #include "log/rows/type_parts.h"
 
-#define IS_AFTER 1
-#define IS_RENAMED 2
-
 /* A sub-ID of the type.  PostgreSQL's own lock on an enum would make ADD VALUE wait too. */
 #define LABELS_LOCK 0x514C
 
@@ -167,7 +164,8 @@ type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement)
 
 	pq_sendbyte(buffer, WRITESET_TYPE_LABEL);
 	pq_sendint64(buffer, 0);	/* no table */
-	pq_sendbyte(buffer, (statement->newValIsAfter ? IS_AFTER : 0) | (statement->oldVal != NULL ? IS_RENAMED : 0));
+	pq_sendbyte(buffer, (statement->newValIsAfter ? LABEL_IS_AFTER : 0) |
+				(statement->oldVal != NULL ? LABEL_IS_RENAMED : 0));
 	writeset_put_text(buffer, get_namespace_name(schema));
 	writeset_put_text(buffer, name);
 	writeset_put_text(buffer, statement->newVal);
@@ -204,20 +202,37 @@ type_label_lock_users(Oid type)
 		LockRelationOid(lfirst_oid(cell), ShareLock);
 }
 
+/* InvalidOid if this node has no such type. */
+static Oid
+read_type(WriteSetReader *reader)
+{
+	Oid			schema = get_namespace_oid(writeset_read_text(reader), true);
+	char	   *name = writeset_read_text(reader);
+
+	return GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum(name), ObjectIdGetDatum(schema));
+}
+
+const char *
+type_label_before(WriteSetReader *reader, Oid type, const char *label)
+{
+	bool		renames_it = (writeset_read_u8(reader) & LABEL_IS_RENAMED) != 0 && read_type(reader) == type &&
+		strcmp(writeset_read_text(reader), label) == 0;
+
+	return renames_it ? writeset_read_text(reader) : label;
+}
+
 void
 type_label_apply(WriteSetReader *reader)
 {
 	uint8		flags = writeset_read_u8(reader);
-	Oid			schema = get_namespace_oid(writeset_read_text(reader), true);
-	char	   *name = writeset_read_text(reader);
+	Oid			type = read_type(reader);
 	char	   *label = writeset_read_text(reader);
 	char	   *other = writeset_read_text(reader);	/* the old label, or the neighbor */
-	Oid			type = GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum(name), ObjectIdGetDatum(schema));
 
 	if (!OidIsValid(type) || get_typtype(type) != TYPTYPE_ENUM || has_label(type, label))
 		return;
-	if ((flags & IS_RENAMED) == 0)
-		AddEnumLabel(type, label, has_label(type, other) ? other : NULL, (flags & IS_AFTER) != 0, true);
+	if ((flags & LABEL_IS_RENAMED) == 0)
+		AddEnumLabel(type, label, has_label(type, other) ? other : NULL, (flags & LABEL_IS_AFTER) != 0, true);
 	else if (has_label(type, other))
 	{
 		type_label_lock_users(type);

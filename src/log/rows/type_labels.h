@@ -35,8 +35,15 @@ extern void type_labels_lock(Oid type, LOCKMODE mode);
 /* Before a label is renamed: open transactions here that have written it must not commit afterwards. */
 extern void type_label_lock_users(Oid type);
 
+/* The flags in the first byte of the operation's body. */
+#define LABEL_IS_AFTER 1
+#define LABEL_IS_RENAMED 2
+
 /* Appends a WRITESET_TYPE_LABEL operation for a statement that has run on this node. */
 extern void type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement);
+
+/* Reads the body of such an operation, and returns what the type's label was called before it. */
+extern const char *type_label_before(WriteSetReader *reader, Oid type, const char *label);
 
 /* Does nothing if the type already has the label, or does not exist here. */
 extern void type_label_apply(WriteSetReader *reader);

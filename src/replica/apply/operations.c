@@ -43,7 +43,12 @@ apply_row(const Operation *op)
 static void
 apply_table(const Operation *op)
 {
+	const StringInfoData *data = &op->reader->data;
+	int			start = data->cursor;
+
 	table_apply_operation(op->reader, op->kind, op->table_id, op->index, op->has_table, op->origin);
+	if (op->kind == WRITESET_TYPE_LABEL)
+		table_history_store_label(data->data + start, data->cursor - start);
 	if (op->kind == WRITESET_TABLE_ACTIVATE)
 		table_history_store_marking(op->table_id);
 }

@@ -8,6 +8,7 @@
 
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
+#include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "port/pg_bswap.h"
 #include "port/pg_crc32c.h"
@@ -18,6 +19,7 @@
 #include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
+#include "log/rows/type_labels.h"
 #include "schema/marked_tables/table_history.h"
 
 #define QUERY_FLAGS (SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT)
@@ -149,6 +151,25 @@ table_history_store_operation(uint64 table_id, const StringInfoData *operation)
 		return;
 	initStringInfo(&row.record);
 	appendBinaryStringInfo(&row.record, operation->data, operation->len);
+	prepare_row(&row);
+	insert_row(&row);
+}
+
+/* The row keeps the format of release 1.4, whose resync copies it without reading it. */
+void
+table_history_store_label(const char *body, int length)
+{
+	HistoryRow	row = {.statement = ""};
+
+	if ((body[0] & LABEL_IS_RENAMED) == 0 || !table_history_exists())
+		return;
+
+	/* No table has a negative ID.  Concurrent renames need different ones, because they can get the same place. */
+	row.table_id = hash_bytes_extended((const unsigned char *) body, length, 0) | (uint64) PG_INT64_MIN;
+	initStringInfo(&row.record);
+	pq_sendbyte(&row.record, WRITESET_TYPE_LABEL);
+	pq_sendint64(&row.record, row.table_id);
+	appendBinaryStringInfo(&row.record, body, length);
 	prepare_row(&row);
 	insert_row(&row);
 }

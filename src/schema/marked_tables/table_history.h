@@ -49,6 +49,9 @@ extern void table_history_store_marking(uint64 table_id);
 /* A suspension, or with table_id 0 a resumption (suspension.h).  Like markings, they are not in the chain. */
 extern void table_history_store_operation(uint64 table_id, const StringInfoData *operation);
 
+/* Takes the body of a WRITESET_TYPE_LABEL operation, and stores it if it is a rename. */
+extern void table_history_store_label(const char *body, int length);
+
 /* The change_id of the table's last statement on this node; 0 if none. */
 extern uint64 table_history_version(uint64 table_id);
 

@@ -40,6 +40,7 @@
 #include "base/util/hook_call.h"
 #include "log/rows/type_labels.h"
 #include "schema/common/ddl_text.h"
+#include "schema/marked_tables/table_history.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/written_tables.h"
 #include "transaction/sessions/may_write.h"
@@ -70,10 +71,12 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 	const ReplicatedTable *table = replicated_table_by_relid(relid);
 	StringInfoData bytes;
 	char	   *name = format_type_be_qualified(type);
+	int			body = sizeof(uint8) + sizeof(uint64);	/* after the operation and the table ID */
 
 	gate_check_format(LOG_FORMAT_ENUM_LABELS);
 	initStringInfo(&bytes);
 	type_label_put(&bytes, type, statement);
+	table_history_store_label(bytes.data + body, bytes.len - body);
 	capture_add_entry(bytes.data, bytes.len,
 					  hash_bytes_extended((unsigned char *) name, strlen(name), 0), table->table_id,
 					  relid);
