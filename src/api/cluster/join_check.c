@@ -353,15 +353,15 @@ is_former_copy(const IncomingTable *table, const char *table_id)
 
 /*
  * Can the local table be an older version of the cluster's, as from a backup?  Only if that has been altered, or
- * may have had another ID before it was suspended or unreplicated.  It keeps its owner, so an ordinary role must
+ * has had another ID before it was suspended or unreplicated.  It keeps its owner, so an ordinary role must
  * not get to define a superuser's table.
  */
 static bool
 may_be_older_version(PeerConnection *leader, const IncomingTable *table, const char *table_id)
 {
 	static const char changes_query[] =
-		"SELECT FROM quorum.table_ddl WHERE table_id = $1 AND change_id <> 0"
-		" OR table_id NOT IN (SELECT table_id FROM quorum.replicated_table) LIMIT 1";
+		"SELECT FROM quorum.table_past($1, '') WHERE had_other_id"
+		" OR EXISTS (SELECT FROM quorum.table_ddl WHERE table_id = $1 AND change_id <> 0)";
 	Oid			relid = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
 	Relation	relation = OidIsValid(relid) ? try_relation_open(relid, AccessShareLock) : NULL;
 	bool		is_plain;
@@ -374,7 +374,43 @@ may_be_older_version(PeerConnection *leader, const IncomingTable *table, const c
 	return is_plain && strcmp(table->schema_name, "quorum") != 0 &&
 		defined_table_wrong_owner(relid, table->definition) == NULL &&
 		defined_table_may_lose_rows(relid, table->definition) &&
-		peer_query(leader, changes_query, 1, &table_id)->row_count > 0;
+		peer_extension_is_at_least(leader, "1.5") && peer_query(leader, changes_query, 1, &table_id)->row_count > 0;
+}
+
+/*
+ * The constraints and unique indexes of table $1 that definition $2 lacks under any name.  Not those on a column
+ * that shape $3 lacks: its values are saved, with a warning.
+ */
+static const char extra_parts_query[] =
+	"SELECT kind, name FROM (SELECT 'constraint', conname, tableoid, oid, pg_get_constraintdef(oid) FROM pg_constraint"
+	"  WHERE conrelid = $1 AND contype IN ('c', 'f', 'p', 'u', 'x')"
+	" UNION ALL SELECT 'index', relname, c.tableoid, c.oid, substring(pg_get_indexdef(c.oid) FROM ' USING .*')"
+	"  FROM pg_index JOIN pg_class AS c ON c.oid = indexrelid WHERE indrelid = $1 AND indisunique AND indisvalid"
+	"  AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = c.oid AND contype IN ('p', 'u'))"
+	" ) AS part (kind, name, class, id, definition) WHERE strpos($2, definition) = 0"
+	" AND NOT EXISTS (SELECT FROM pg_depend JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid)"
+	"  WHERE (classid, objid, refobjid) = (class, id, $1)"
+	"  AND strpos(E'\\n' || $3, format(E'\\ncolumn %I ', attname)) = 0) ORDER BY 2";
+
+/* Altering the table drops them.  keep_rows gives up only rows, so the cluster must have had them too. */
+static void
+refuse_own_constraints(PeerConnection *leader, const IncomingTable *table, const char *table_id)
+{
+	Oid			relid = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+	List	   *parts = internal_query_texts(extra_parts_query, 3, (Oid[]) {OIDOID, TEXTOID, TEXTOID},
+											 (Datum[]) {ObjectIdGetDatum(relid), CStringGetTextDatum(table->definition),
+											 CStringGetTextDatum(table->shape)});
+
+	for (int i = 0; i < list_length(parts); i += 2)
+		if (peer_query(leader, "SELECT FROM quorum.table_past($1, $2) WHERE had_part", 2,
+					   (const char *[]) {table_id, list_nth(parts, i + 1)})->row_count == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("local table \"%s.%s\" conflicts with a replicated table", table->schema_name, table->table_name),
+					 errdetail("The replicated table lacks %s %s.", (char *) list_nth(parts, i),
+							   quote_identifier(list_nth(parts, i + 1))),
+					 errhint("Drop that from the local table if it is an older version of the replicated one. "
+							 "Otherwise rename the local table.")));
 }
 
 /* Does the table, or a part such as a default or key, depend on a replicated schema in any way? */
@@ -558,6 +594,8 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 		else if (reason != NULL && keep_rows && is_active && history != NULL &&
 				 may_be_older_version(leader, table, table_id))
 		{
+			refuse_own_constraints(leader, table, table_id);
+
 			/* It is altered in the same trial in which the missing tables are created. */
 			has_rows = table->is_outdated = true;
 			missing = lappend(missing, table);

@@ -115,14 +115,21 @@ foreach my $node ($origin, $away)
 	$node->sql('CREATE TABLE blocker (port int PRIMARY KEY); INSERT INTO blocker VALUES (' . $node->port . ')');
 }
 $away->sql(q{CREATE TABLE diary AS SELECT 'sad'::mood});
+$away->sql(q{CREATE TYPE size AS ENUM ('large', 'huge'); CREATE TABLE parcel AS SELECT 'large'::size});
 $away->stop;
-$origin->replicate(qw(logged blocker copied));
+$_->sql(q{CREATE TYPE size AS ENUM ('small', 'medium')}) foreach $origin, $other;
+$origin->sql('CREATE TABLE shirt (id int PRIMARY KEY, s size)');
+$origin->replicate(qw(shirt logged blocker copied));
 $origin->sql($_)
   foreach q{ALTER TYPE state ADD VALUE 'draft' BEFORE 'new'; ALTER TYPE state ADD VALUE 'it''s' AFTER 'new'},
-  q{ALTER TYPE state ADD VALUE 'gone'; ALTER TYPE state ADD VALUE 'purged'}, q{ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'},
-  q{INSERT INTO job VALUES (1, 'purged', '{blue}')};
+  q{ALTER TYPE state ADD VALUE 'gone'; ALTER TYPE state ADD VALUE 'purged'}, q{ALTER TYPE mood RENAME VALUE 'sad' TO 'low'},
+  q{ALTER TYPE mood RENAME VALUE 'low' TO 'blue'}, q{INSERT INTO job VALUES (1, 'purged', '{blue}')};
 $away->start;
 QuorumCluster::wait_until('the node to stop', sub { $origin->sql(q{SELECT 1 FROM quorum.problems WHERE problem = 'copy_differs'}) });
+$away->refuses("a resync does not take a node's own labels for renamed ones", 'SELECT quorum.resync()', '55000',
+	qr/type public\.size has label "(huge|large)"/);
+is($away->sql('TABLE parcel'), 'large', 'its local rows read as before');
+$away->sql(q{SET quorum.ddl = 'local'; ALTER TYPE size RENAME VALUE 'large' TO 'small'; ALTER TYPE size RENAME VALUE 'huge' TO 'medium'});
 $away->sql('SELECT quorum.resync()', timeout => 60);
 $cluster->all_show('TABLE job', '1|purged|{blue}', 'a resync adds and renames labels');
 is($away->sql('TABLE diary'), 'blue', 'local rows follow the rename');
@@ -130,7 +137,8 @@ is(differences(), '', 'the log and the resync leave no difference');
 is_usable($away, $_) foreach qw(logged copied);
 
 # ---- by a join, with tables from before some migrations
-my $tables = q{CREATE TABLE account (id serial PRIMARY KEY, old text, n int); INSERT INTO account VALUES (1, 'kept');
+my $tables = q{CREATE TABLE account (id serial PRIMARY KEY, old text UNIQUE, n int CHECK (n > 0), CONSTRAINT gone CHECK (id < 9));
+	INSERT INTO account VALUES (1, 'kept');
 	CREATE TABLE plan (id int PRIMARY KEY); INSERT INTO plan VALUES (1); CREATE TABLE handed (id int PRIMARY KEY);};
 $origin->sql("$tables ALTER TABLE handed OWNER TO app");
 $origin->replicate(qw(account plan handed));
@@ -138,12 +146,12 @@ $origin->sql(q{SELECT quorum.unreplicate('plan')});
 $cluster->wait_applied;
 $_->sql('DROP TABLE plan') foreach $other, $away;
 $origin->sql(q{ALTER TABLE plan ADD cents int; SELECT quorum.replicate('plan')});
-$origin->sql(q{ALTER TABLE account DROP old, ALTER n TYPE bigint, ADD s state DEFAULT 'new', ADD plan int REFERENCES plan;
+$origin->sql(q{ALTER TABLE account DROP old, DROP CONSTRAINT gone, ALTER n TYPE bigint, ADD s state DEFAULT 'new', ADD plan int REFERENCES plan;
 	ALTER TABLE handed ADD n int});
 create($origin, 'joined');
 $origin->replicate('joined');
 my $new = $cluster->add_instance('n4', conf => $conf);
-$new->sql(qq{$types CREATE TYPE mood AS ENUM ('blue', 'ok'); $tables
+$new->sql(qq{$types CREATE TYPE mood AS ENUM ('blue', 'ok'); CREATE TYPE size AS ENUM ('small', 'medium'); $tables
 	CREATE TABLE feed (owner int REFERENCES account); INSERT INTO feed VALUES (1); CREATE VIEW olds AS SELECT old FROM account});
 create($new, 'joined');
 my $join = sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', keep_rows => true)},
@@ -154,6 +162,16 @@ $new->refuses('a local view that blocks the change is found before the join', $j
 is($new->sql('TABLE olds') . $origin->sql('SELECT count(*) FROM quorum.nodes'), 'kept3', 'the refusal changes nothing');
 $new->sql('DROP VIEW olds');
 $new->refuses('altering needs keep_rows', $join =~ s/true/false/r, '55000', qr/conflicts with a replicated table/);
+$new->sql('CREATE TABLE blocker (port int PRIMARY KEY, host text NOT NULL)');
+$new->refuses('a table that the cluster has never changed has no older version', $join, '55000', qr/"public\.blocker" conflicts/);
+$new->sql('DROP TABLE blocker');
+foreach my $own ('ALTER TABLE plan ADD CONSTRAINT own CHECK (id > 0)', 'ALTER TABLE account ADD CONSTRAINT own UNIQUE (n)',
+	'ALTER TABLE account ADD CONSTRAINT own FOREIGN KEY (n) REFERENCES handed', 'CREATE UNIQUE INDEX own ON account ((n + 1))')
+{
+	$new->sql($own);
+	$new->refuses("the join does not undo $own", $join, '55000', qr/lacks (constraint|index) own/);
+	$new->sql($own =~ /^(.*) ADD/ ? "$1 DROP CONSTRAINT own" : 'DROP INDEX own');
+}
 $new->sql($join, timeout => 120);
 is(differences(), '', 'the join leaves no difference');
 is_usable($new, 'joined');
