@@ -187,28 +187,17 @@ is_unfinished_copy(const ReplicatedTable *table)
 	return table->state == REPLICATED_TABLE_COPYING && table->origin_node != shmem_node_id();
 }
 
+static void
+drop_table(void *relid)
+{
+	run_sql(psprintf("DROP TABLE %s", qualified_name_of(*(Oid *) relid)));
+}
+
 /* False: something of this node rests on it, a view, say. */
 static bool
 try_to_drop(Oid relid)
 {
-	Attempt		attempt;
-
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		run_sql(psprintf("DROP TABLE %s", qualified_name_of(relid)));
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
-			ReThrowError(error);
-		return false;
-	}
-	PG_END_TRY();
-	return true;
+	return attempt_succeeds(drop_table, &relid, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
 }
 
 /* As if its copy had never begun: the table is gone, or empty if it was here before. */

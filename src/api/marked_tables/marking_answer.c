@@ -29,9 +29,9 @@
 #include "api/marked_tables/table_check.h"
 #include "api/marked_tables/table_needs.h"
 #include "base/node/shmem.h"
-#include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/short_locks.h"
 #include "base/util/wait.h"
 #include "log/rows/table_rows.h"
 #include "log/sequences/sequences.h"
@@ -152,8 +152,9 @@ examine_copy(Finding *finding)
 
 /* Does what apply will do with the definitions, in the same order.  The caller rolls it back. */
 static void
-try_definitions(const List *findings)
+try_definitions(void *argument)
 {
+	const List *findings = argument;
 	ListCell   *cell;
 
 	foreach(cell, findings)
@@ -178,47 +179,17 @@ try_definitions(const List *findings)
 	}
 }
 
-/* Returns false if a lock was not granted soon.  At the deadline, that is an error. */
-static bool
-examine_unless_blocked(const List *findings, Deadline deadline)
-{
-	long		left_ms = ms_until(deadline);
-	volatile bool is_done = true;
-	Attempt		attempt;
-
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		(void) set_config_option("lock_timeout", psprintf("%ld", Max(Min(left_ms, DEADLOCK_CHECK_MS), 1)),
-								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
-		try_definitions(findings);
-		CHECK_FOR_INTERRUPTS(); /* the timeout may have fired as a lock was granted */
-		attempt_take_back(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || deadline_has_passed(deadline))
-			ReThrowError(error);
-		FreeErrorData(error);
-		is_done = false;
-	}
-	PG_END_TRY();
-	return is_done;
-}
-
 /*
  * Two nodes that run the same migration, which creates or alters a table and marks it, wait for each
  * other here, and no server detects that deadlock.  In every such cycle some node waits for one with a
  * lower ID.  Only that wait is ended, so one of the migrations succeeds.
  */
 static void
-examine_definitions(const List *findings, uint32 origin_id, int timeout_ms)
+examine_definitions(List *findings, uint32 origin_id, int timeout_ms)
 {
 	Deadline	deadline = deadline_in_ms(timeout_ms);
 
-	while (!examine_unless_blocked(findings, deadline))
+	while (!short_locks_probe(try_definitions, findings, DEADLOCK_CHECK_MS, deadline))
 		if (origin_id > shmem_node_id() && remote_waits_announced() != NIL)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),

@@ -214,7 +214,7 @@ table_unmakeable_reason(const IncomingTable *table, int parts)
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
-		if (error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE || error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		if (error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
 			ReThrowError(error);
 		if (table->is_outdated)
 			reason = error->detail != NULL ? error->detail : error->message;

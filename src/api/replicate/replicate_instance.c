@@ -248,8 +248,7 @@ try_to_adopt(Adoption *adoption, const char *name)
 		error = attempt_failed(&attempt);
 	}
 	PG_END_TRY();
-	if (error != NULL && (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
-						  error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION))
+	if (error != NULL && error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION)
 		ReThrowError(error);
 	return error;
 }

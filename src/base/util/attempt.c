@@ -7,6 +7,7 @@
 #include "access/xact.h"
 
 #include "base/util/attempt.h"
+#include "base/util/owner_privileges.h"
 
 void
 attempt_begin(Attempt *attempt)
@@ -39,7 +40,7 @@ attempt_take_back(const Attempt *attempt)
 }
 
 ErrorData *
-attempt_failed(const Attempt *attempt)
+attempt_failed_or_canceled(const Attempt *attempt)
 {
 	ErrorData  *error;
 
@@ -48,6 +49,52 @@ attempt_failed(const Attempt *attempt)
 	FlushErrorState();
 	attempt_take_back(attempt);
 	return error;
+}
+
+ErrorData *
+attempt_failed(const Attempt *attempt)
+{
+	ErrorData  *error = attempt_failed_or_canceled(attempt);
+
+	/*
+	 * In a worker, a user's function may raise this SQLSTATE itself, or be stopped for running too long.
+	 * That is a failure of the function, and would stall the worker if it counted as a cancel.
+	 */
+	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED && !OidIsValid(owner_privileges_failed_function()))
+		ReThrowError(error);
+	return error;
+}
+
+ErrorData *
+attempt_try(AttemptAction action, void *argument, bool keeps)
+{
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		action(argument);
+		if (keeps)
+			attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		return attempt_failed(&attempt);
+	}
+	PG_END_TRY();
+	if (!keeps)
+		attempt_take_back(&attempt);
+	return NULL;
+}
+
+bool
+attempt_succeeds(AttemptAction action, void *argument, int expected_sqlstate)
+{
+	ErrorData  *error = attempt_try(action, argument, true);
+
+	if (error != NULL && error->sqlerrcode != expected_sqlstate)
+		ReThrowError(error);
+	return error == NULL;
 }
 
 bool

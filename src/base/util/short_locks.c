@@ -7,10 +7,10 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
+#include "utils/guc.h"
 
 #include "base/util/attempt.h"
 #include "base/util/short_locks.h"
-#include "base/util/wait.h"
 
 #define ATTEMPT_WAIT_MS 200		/* for all locks of an attempt together */
 #define DEADLOCK_CHECK_MS 50
@@ -110,12 +110,10 @@ short_locks_try(Backoff *backoff, void (*action) (void *argument), void *argumen
 	int			lock_timeout = LockTimeout;
 	int			deadlock_timeout = DeadlockTimeout;
 	ErrorData  *volatile error = NULL;
-	Attempt		attempt;
 
 	if (backoff->failures == 0)
 		backoff->began_us = monotonic_us();
 	backoff->mode = NoLock;
-	attempt_begin(&attempt);
 	current = backoff;
 	waited_us = 0;
 	LockTimeout = ATTEMPT_WAIT_MS;
@@ -124,23 +122,49 @@ short_locks_try(Backoff *backoff, void (*action) (void *argument), void *argumen
 	DeadlockTimeout = Min(DeadlockTimeout, DEADLOCK_CHECK_MS);
 	PG_TRY();
 	{
-		action(argument);
-		attempt_keep(&attempt);
+		error = attempt_try(action, argument, true);
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
-		error = attempt_failed(&attempt);
+		current = NULL;
+		LockTimeout = lock_timeout;
+		DeadlockTimeout = deadlock_timeout;
 	}
 	PG_END_TRY();
-	current = NULL;
-	LockTimeout = lock_timeout;
-	DeadlockTimeout = deadlock_timeout;
 	if (error == NULL)
 		return true;
 	if (!deserves_retry(backoff, error))
 		ReThrowError(error);
 	FreeErrorData(error);
 	return false;
+}
+
+bool
+short_locks_probe(void (*action) (void *argument), void *argument, long wait_ms, Deadline deadline)
+{
+	long		left_ms = ms_until(deadline);
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		(void) set_config_option("lock_timeout", psprintf("%ld", Max(Min(left_ms, wait_ms), 1)),
+								 PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+		action(argument);
+		CHECK_FOR_INTERRUPTS(); /* the timeout may have fired as a lock was granted */
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || deadline_has_passed(deadline))
+			ReThrowError(error);
+		FreeErrorData(error);
+		return false;
+	}
+	PG_END_TRY();
+	attempt_take_back(&attempt);
+	return true;
 }
 
 /* ---- between attempts ---- */

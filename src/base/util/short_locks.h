@@ -20,6 +20,8 @@
 #include "nodes/pg_list.h"
 #include "storage/lock.h"
 
+#include "base/util/wait.h"
+
 typedef struct Backoff
 {
 	LOCKTAG		tag;			/* the lock that the last attempt did not get */
@@ -36,6 +38,12 @@ typedef struct Backoff
  * error instead once lock_timeout has passed since the first attempt, or after many deadlocks.
  */
 extern bool short_locks_try(Backoff *backoff, void (*action) (void *argument), void *argument);
+
+/*
+ * Runs the action in a subtransaction, and rolls it back.  False: a lock was not granted within wait_ms.
+ * At the deadline that is an error.
+ */
+extern bool short_locks_probe(void (*action) (void *argument), void *argument, long wait_ms, Deadline deadline);
 
 /* Takes no snapshot.  Interruptible, and bounded by lock_timeout. */
 extern void short_locks_back_off(Backoff *backoff);

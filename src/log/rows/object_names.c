@@ -458,6 +458,16 @@ is_made_by_server(Oid type)
 	}
 }
 
+static void
+read_empty_string(void *type)
+{
+	Oid			input;
+	Oid			parameter;
+
+	getTypeInputInfo(*(Oid *) type, &input, &parameter);
+	(void) OidInputFunctionCall(input, pstrdup(""), parameter, -1);
+}
+
 /*
  * Tries the input function on an empty string.  An extension's type that cannot be read rejects any
  * text with ERRCODE_FEATURE_NOT_SUPPORTED.  Only superusers can create base types, so the call is
@@ -466,26 +476,12 @@ is_made_by_server(Oid type)
 static bool
 refuses_to_read(Oid type, void *unused)
 {
-	Attempt		attempt;
-	Oid			input;
-	Oid			parameter;
-	volatile bool refuses = false;
+	const ErrorData *error;
 
 	if (type < FirstNormalObjectId || get_typtype(type) != TYPTYPE_BASE)
 		return is_made_by_server(type);
-	getTypeInputInfo(type, &input, &parameter);
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		(void) OidInputFunctionCall(input, pstrdup(""), parameter, -1);
-	}
-	PG_CATCH();
-	{
-		return attempt_failed(&attempt)->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED;
-	}
-	PG_END_TRY();
-	attempt_take_back(&attempt);
-	return refuses;
+	error = attempt_try(read_empty_string, &type, false);
+	return error != NULL && error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED;
 }
 
 bool

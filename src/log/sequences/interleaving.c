@@ -607,7 +607,7 @@ try_to_adopt(Oid sequence, const SharedNumbers *numbers)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error = attempt_failed(&attempt);
+		ErrorData  *error = attempt_failed_or_canceled(&attempt);
 
 		if (error_is_transient(error->sqlerrcode) &&
 			ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_SYSTEM_ERROR)

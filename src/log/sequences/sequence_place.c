@@ -126,29 +126,18 @@ sequence_place_change(Oid sequence, SequenceChange change, void *context)
 	return place;
 }
 
+static void
+call_lastval(void *unused)
+{
+	LOCAL_FCINFO(call, 0);
+
+	InitFunctionCallInfoData(*call, NULL, 0, InvalidOid, NULL, NULL);
+	(void) lastval(call);
+}
+
 /* PostgreSQL has no hook for nextval(), but lastval() fails unless it was called. */
 bool
 sequence_nextval_was_called(void)
 {
-	LOCAL_FCINFO(call, 0);
-	Attempt		attempt;
-	volatile bool was_called = true;
-
-	InitFunctionCallInfoData(*call, NULL, 0, InvalidOid, NULL, NULL);
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		(void) lastval(call);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
-			ReThrowError(error);
-		was_called = false;
-	}
-	PG_END_TRY();
-	return was_called;
+	return attempt_succeeds(call_lastval, NULL, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
 }

@@ -173,7 +173,7 @@ try_repair(uint64 table_id, uint64 nonce, uint64 log_index)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error = attempt_failed(&attempt);
+		ErrorData  *error = attempt_failed_or_canceled(&attempt);
 
 		row_apply_forget_tables();
 		own_indexes_forget_error();

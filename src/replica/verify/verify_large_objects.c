@@ -311,8 +311,7 @@ try_member(const MemberState *member, Deadline deadline, TableSum *sum)
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
-		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
-			ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
+		if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
 			ReThrowError(error);
 		ereport(NOTICE,
 				(errmsg("could not compare large objects with node \"%s\"", member->node_name),

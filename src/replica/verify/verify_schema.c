@@ -290,8 +290,9 @@ compare_once(Comparison *comparison, PeerConnection *peer, List **found)
 }
 
 static void
-compare_in_rounds(Comparison *comparison)
+compare_in_rounds(void *argument)
 {
+	Comparison *comparison = argument;
 	PeerConnection *peer = peer_connect(comparison->member->conninfo, NULL,
 										psprintf("node \"%s\"", comparison->member->node_name), NULL);
 	bool		was_quiet = false;
@@ -329,28 +330,17 @@ compare_in_rounds(Comparison *comparison)
 static void
 compare_with_member(Comparison *comparison)
 {
-	Attempt		attempt;
+	ErrorData  *error = attempt_try(compare_in_rounds, comparison, true);
 
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		compare_in_rounds(comparison);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
-			ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
-			ReThrowError(error);
-		ereport(NOTICE,
-				(errmsg("could not compare definitions with node \"%s\"", comparison->member->node_name),
-				 errdetail_internal("%s", error->message)));
-		comparison->outcome = "missing";
-		comparison->differences = NIL;
-	}
-	PG_END_TRY();
+	if (error == NULL)
+		return;
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
+		ReThrowError(error);
+	ereport(NOTICE,
+			(errmsg("could not compare definitions with node \"%s\"", comparison->member->node_name),
+			 errdetail_internal("%s", error->message)));
+	comparison->outcome = "missing";
+	comparison->differences = NIL;
 }
 
 void

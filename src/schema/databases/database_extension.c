@@ -143,26 +143,17 @@ forget_tables(void)
 	position_ring_forget(0);
 }
 
+static void
+drop_extension(void *unused)
+{
+	internal_query_run("DROP EXTENSION pg_quorum");
+}
+
 /* The extension stays, without any state, if a user's object depends on it. */
 static void
 try_to_drop_extension(void)
 {
-	Attempt		attempt;
-
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		internal_query_run("DROP EXTENSION pg_quorum");
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
-			ReThrowError(error);
-	}
-	PG_END_TRY();
+	(void) attempt_succeeds(drop_extension, NULL, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
 }
 
 static void

@@ -712,8 +712,9 @@ script_without_kept(const Rebuild *rebuild)
 }
 
 static void
-replace_definitions(Rebuild *rebuild)
+replace_definitions(void *argument)
 {
+	Rebuild    *rebuild = argument;
 	SchemaRecord record = *rebuild->record;
 	List	   *kept_tables = NIL;
 	ListCell   *cell;
@@ -744,20 +745,8 @@ replace_definitions(Rebuild *rebuild)
 static bool
 try_to_keep(Rebuild *rebuild)
 {
-	Attempt		attempt;
-	ErrorData  *volatile error = NULL;
+	ErrorData  *error = attempt_try(replace_definitions, rebuild, true);
 
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		replace_definitions(rebuild);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		error = attempt_failed(&attempt);
-	}
-	PG_END_TRY();
 	if (error == NULL)
 		return true;
 	if (error_is_transient(error->sqlerrcode))

@@ -173,24 +173,18 @@ replace_by_copy(void *argument)
 	table_close(table, NoLock);
 }
 
+static void
+build_watched(void *index)
+{
+	owner_privileges_look_into_functions(replace_by_copy, index);
+}
+
 /* As for any new index: if a user's function fails on this node alone, apply goes on without the index. */
 static void
 build_now(Oid index)
 {
-	Attempt		attempt;
-	ErrorData  *volatile error = NULL;
+	ErrorData  *error = attempt_try(build_watched, &index, true);
 
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		owner_privileges_look_into_functions(replace_by_copy, &index);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		error = attempt_failed(&attempt);
-	}
-	PG_END_TRY();
 	if (error == NULL)
 		return;
 	if (apply_is_tentative || error_is_transient(error->sqlerrcode) || !own_indexes_invalidate_new(index, error->message))

@@ -49,6 +49,7 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/lock_timer.h"
+#include "base/util/short_locks.h"
 #include "base/util/wait.h"
 #include "ipc/apply/pinned_table.h"
 #include "ipc/apply/rows_to_keep.h"
@@ -295,7 +296,7 @@ lock_all_or_none(const HeldTable *tables, int count)
 			PG_RE_THROW();
 		if (yields_to_apply)
 			QueryCancelPending = false; /* a deadlock may have been reported first */
-		FreeErrorData(attempt_failed(&attempt));
+		FreeErrorData(attempt_failed_or_canceled(&attempt));
 		locked--;
 	}
 	PG_END_TRY();
@@ -339,34 +340,10 @@ could_deadlock(VirtualTransactionId holder)
 	return result;
 }
 
-/* Returns whether the transaction has ended.  At the deadline the lock timeout is an error. */
-static bool
-wait_briefly(VirtualTransactionId holder, Deadline deadline)
+static void
+await_transaction(void *holder)
 {
-	long		timeout_ms = ms_until(deadline);
-	volatile bool has_ended = true;
-	Attempt		attempt;
-
-	attempt_begin(&attempt);
-	(void) set_config_option("lock_timeout", psprintf("%ld", Max(Min(timeout_ms, HOLDER_CHECK_MS), 1)),
-							 PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
-	PG_TRY();
-	{
-		(void) VirtualXactLock(holder, true);
-		CHECK_FOR_INTERRUPTS(); /* the timeout may have fired as the lock was granted */
-		attempt_take_back(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || deadline_has_passed(deadline))
-			ReThrowError(error);
-		FreeErrorData(error);
-		has_ended = false;
-	}
-	PG_END_TRY();
-	return has_ended;
+	(void) VirtualXactLock(*(VirtualTransactionId *) holder, true);
 }
 
 /*
@@ -392,7 +369,7 @@ await_holders_of(Oid relid, LOCKMODE mode, bool only_users)
 		/* A streaming worker, for one, may be applying the very transaction that waits here. */
 		if (only_users && process != NULL && !process_works_for_user(process->pid))
 			continue;
-		while (!wait_briefly(holders[i], deadline))
+		while (!short_locks_probe(await_transaction, &holders[i], HOLDER_CHECK_MS, deadline))
 			if (could_deadlock(holders[i]))
 				break;
 	}

@@ -144,27 +144,12 @@ table_dependents_refuse(const char *table_name, const char *detail)
 ErrorData *
 table_try(void (*action) (void *argument), void *argument, bool keeps)
 {
-	Attempt		attempt;
-	ErrorData  *volatile error = NULL;
+	ErrorData  *error = attempt_try(action, argument, keeps);
 
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		action(argument);
-	}
-	PG_CATCH();
-	{
-		error = attempt_failed(&attempt);
-	}
-	PG_END_TRY();
 	if (error != NULL && error_is_transient(error->sqlerrcode))
 		ReThrowError(error);
 	if (error != NULL)
 		owner_privileges_forget_failed_function();
-	else if (keeps)
-		attempt_keep(&attempt);
-	else
-		attempt_take_back(&attempt);
 	return error;
 }
 

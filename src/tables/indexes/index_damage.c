@@ -147,7 +147,7 @@ try_verify(PGFunction amcheck, Oid index)
 	}
 	PG_CATCH();
 	{
-		error = attempt_failed(&attempt);
+		error = attempt_failed_or_canceled(&attempt);
 	}
 	PG_END_TRY();
 	return error;

@@ -351,32 +351,26 @@ is_own_index(Oid index_id)
 }
 
 static void
+rebuild_one(void *index)
+{
+	rebuild_index(*(Oid *) index);
+}
+
+static void
 rebuild_or_invalidate(Oid index, Relation table)
 {
-	Attempt		attempt;
-	FailedIndex *volatile failed = NULL;
+	ErrorData  *error = attempt_try(rebuild_one, &index, true);
+	FailedIndex *failed;
 
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		rebuild_index(index);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error;
-
-		if (error_is_transient(geterrcode()) && !OidIsValid(owner_privileges_failed_function()))
-			PG_RE_THROW();
-		error = attempt_failed(&attempt);
-		owner_privileges_forget_failed_function();
-		failed = palloc0(sizeof(FailedIndex));
-		failed->index = index;
-		strlcpy(failed->reason, error->message, sizeof(failed->reason));
-	}
-	PG_END_TRY();
-	if (failed != NULL)
-		invalidate_valid(failed, table);
+	if (error == NULL)
+		return;
+	if (error_is_transient(error->sqlerrcode) && !OidIsValid(owner_privileges_failed_function()))
+		ReThrowError(error);
+	owner_privileges_forget_failed_function();
+	failed = palloc0(sizeof(FailedIndex));
+	failed->index = index;
+	strlcpy(failed->reason, error->message, sizeof(failed->reason));
+	invalidate_valid(failed, table);
 }
 
 static void
