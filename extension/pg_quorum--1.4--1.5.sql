@@ -105,6 +105,12 @@ COMMENT ON COLUMN quorum.stats.reads_waited IS
 
 /* ---- status ---- */
 
+CREATE FUNCTION quorum.clone_request(OUT is_pending bool, OUT entry_fails bool) RETURNS record
+	AS 'MODULE_PATHNAME', 'quorum_clone_request' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.clone_request() FROM PUBLIC;
+COMMENT ON FUNCTION quorum.clone_request() IS
+	'internal: whether this node asks "quorumctl heal" for a clone, and whether a log entry keeps failing';
+
 CREATE FUNCTION quorum.node_status_1_5(
 	OUT node_name text, OUT role text, OUT leader_name text, OUT ballot text, OUT has_quorum bool,
 	OUT voters int, OUT voters_reachable int, OUT quorum_size int, OUT chosen_index bigint,

@@ -13,6 +13,12 @@ GRANT EXECUTE ON FUNCTION quorum.resync(text, bool) TO quorum_admin;
 COMMENT ON FUNCTION quorum.resync(text, bool) IS
 	'replaces this node''s replicated definitions and rows with those of another node';
 
+CREATE FUNCTION quorum.clone_request(OUT is_pending bool, OUT entry_fails bool) RETURNS record
+	AS 'MODULE_PATHNAME', 'quorum_clone_request' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.clone_request() FROM PUBLIC;
+COMMENT ON FUNCTION quorum.clone_request() IS
+	'internal: whether this node asks "quorumctl heal" for a clone, and whether a log entry keeps failing';
+
 CREATE FUNCTION quorum.node_snapshot(
 	OUT phase text, OUT donor_name text, OUT snapshot_index bigint, OUT schema_name text,
 	OUT table_name text, OUT tables_done int, OUT tables_total int, OUT rows_copied bigint,

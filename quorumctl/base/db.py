@@ -223,4 +223,4 @@ class Connection:
         detail: Optional[str] = error.diag.message_detail
         message = f"{self.label}: {error.diag.message_primary}" + (f"\n{detail}" if detail else "")
         kind = Refused if error.pgcode.startswith(REFUSALS) else Failure
-        return kind(message, error.diag.message_hint or "", error.pgcode)
+        return kind(message, error.diag.message_hint or "", error.pgcode, error.diag.constraint_name or "")

@@ -20,10 +20,11 @@ class Failure(Exception):
 
     code = Exit.FAILED
 
-    def __init__(self, message: str, hint: str = "", sqlstate: str = "") -> None:
+    def __init__(self, message: str, hint: str = "", sqlstate: str = "", name: str = "") -> None:
         super().__init__(message)
         self.hint = hint
         self.sqlstate = sqlstate
+        self.name = name  # see src/base/util/error_names.h
 
 
 class UsageError(Failure):

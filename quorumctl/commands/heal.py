@@ -1,7 +1,6 @@
 """heal: "join --rebuild" for a node that waits for a clone.  A timer runs it, so each run resumes the last.
 
-  1. The server asks for a clone in quorum.status; see src/ipc/status/clone_wait.h.  --force and --dry-run
-     need no such request.
+  1. The server asks for a clone; see src/ipc/status/clone_wait.h.  --force and --dry-run need no such request.
   2. heal checks the cluster, and that the node has nothing of its own.  If it refuses, it tells the server.
   3. It writes a plan, and clones a member beside the old server, which goes on running.  If no member can be
      cloned, it tells the server, which is still a member and can resync.
@@ -44,9 +43,11 @@ from .join import Join
 
 PLAN = "pgsql_tmp_heal"  # base backups skip such a name
 
-# The server's files and texts; see src/ipc/status/clone_wait.c and src/replica/resync/resync.c.
+# The server's files; see src/ipc/status/clone_wait.c and src/replica/resync/resync.c.
 REFUSAL = "pg_quorum/pgsql_tmp_journal/clone_refusal"
 LAST_RESYNC = "pg_quorum/pgsql_tmp_journal/last_resync"
+
+# Up to extension 1.4, the server shows its request only in these words.
 REQUESTS = ("waiting for a clone", "no clone: ")
 FAILING_ENTRY = "a log entry keeps failing"
 
@@ -117,7 +118,15 @@ def _connect(server: Server) -> Connection:
 
 
 def is_asked_for(local: Connection) -> bool:
+    if clusters.may_call(local, "quorum.clone_request"):
+        return bool(local.value("SELECT is_pending FROM quorum.clone_request()"))
     return str(clusters.status_of(local).get("resync_status")).startswith(REQUESTS)
+
+
+def _entry_fails(local: Connection, name: str) -> bool:
+    if clusters.may_call(local, "quorum.clone_request"):
+        return bool(local.value("SELECT entry_fails FROM quorum.clone_request()"))
+    return any((problem["node_name"], problem["detail"]) == (name, FAILING_ENTRY) for problem in problems_of(local))
 
 
 def asks_for_clone(server: Server) -> bool:
@@ -389,8 +398,7 @@ class Heal:
             # The first learner of a cluster gets its vote when a second one joins.
             awaits_vote = (sum(member["is_voter"] for member in members) == 1
                            and local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) == "on")
-            entry_fails = any((problem["node_name"], problem["detail"]) == (name, FAILING_ENTRY)
-                              for problem in problems_of(local))
+            entry_fails = _entry_fails(local, name)
             last_resync = server.data / LAST_RESYNC
             is_witness = clusters.is_witness(local)
             return Plan(

@@ -27,7 +27,8 @@ from . import join
 # a directory with only such files for an empty one.
 PLAN = "quorumctl.rejoin.conf"
 
-NOT_CONFIRMED = "was not confirmed"  # see src/api/cluster/force_new_cluster.c
+NOT_CONFIRMED = "quorum_not_confirmed"  # see src/api/cluster/force_new_cluster.c
+NOT_CONFIRMED_WORDS = "was not confirmed"  # up to release 1.4, that error has no name
 SETTLING_SECONDS = 10
 
 
@@ -128,7 +129,7 @@ class Recovery:
         try:
             best.node.run("SELECT quorum.force_new_cluster()")
         except Refused as refusal:
-            if NOT_CONFIRMED not in str(refusal):
+            if refusal.name != NOT_CONFIRMED and NOT_CONFIRMED_WORDS not in str(refusal):
                 refusal.hint += " --survivor names another node."
                 # An interrupted recovery goes on in the server, and restarts the consensus worker.
                 if "stopped" in (best.status["role"], clusters.status_of(best.node)["role"]):

@@ -193,18 +193,12 @@ drop_table(void *relid)
 	run_sql(psprintf("DROP TABLE %s", qualified_name_of(*(Oid *) relid)));
 }
 
-/* False: something of this node rests on it, a view, say. */
-static bool
-try_to_drop(Oid relid)
-{
-	return attempt_succeeds(drop_table, &relid, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
-}
-
 /* As if its copy had never begun: the table is gone, or empty if it was here before. */
 static void
 undo_copy(Oid relid, bool was_here)
 {
-	if (was_here || !try_to_drop(relid))
+	/* The table stays if a local object, such as a view, depends on it. */
+	if (was_here || !attempt_succeeds(drop_table, &relid, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST))
 		table_apply_renew(relid);
 }
 

@@ -22,6 +22,7 @@
 #include "base/node/config.h"
 #include "base/node/generation.h"
 #include "base/node/shmem.h"
+#include "base/util/error_names.h"
 #include "base/util/wait.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/proposals/proposal_queue.h"
@@ -141,8 +142,10 @@ demand_confirmation(const NodeStatus *status, uint32 node_id, bool is_confirmed)
 
 	if (is_confirmed)
 		return;
+
+	/* quorumctl up to 1.4 looks for the words "was not confirmed". */
 	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_NOT_CONFIRMED),
 			 errmsg("quorum.force_new_cluster() may lose transactions that were committed, and was not confirmed"),
 			 errdetail("Transactions after log index " UINT64_FORMAT " that only the other voters "
 					   "received are lost permanently. The " UINT64_FORMAT " entries after index "

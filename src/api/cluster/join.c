@@ -339,16 +339,6 @@ has_its_role(const NodeStatus *status, uint32 node_id, bool as_voter)
 	return false;
 }
 
-static bool
-awaits_donor(void)
-{
-	char	   *last_error = shmem_last_error();
-	bool		awaits = strncmp(last_error, AWAITED_DONOR_TEXT, strlen(AWAITED_DONOR_TEXT)) == 0;
-
-	pfree(last_error);
-	return awaits;
-}
-
 /* A donor that dies, or a lock there, passes in less time than these attempts take, whose pauses grow to five seconds. */
 static bool
 cannot_copy_tables(void)
@@ -356,7 +346,8 @@ cannot_copy_tables(void)
 	SnapshotProgress progress;
 
 	snapshot_progress_get(&progress);
-	return progress.phase == SNAPSHOT_WAITING && progress.attempts + 1 >= COPIES_TRIED && !awaits_donor();
+	return progress.phase == SNAPSHOT_WAITING && progress.attempts + 1 >= COPIES_TRIED &&
+		!shmem_error_is_shown(ERROR_OF_DONOR_WAIT);
 }
 
 static void
@@ -381,7 +372,8 @@ refuse_if_out(const NodeStatus *status, int64 *out_since)
 	char	   *last_error = shmem_last_error();
 	bool		is_removed = pg_atomic_read_u32(&QuorumShmem->removed) != 0;
 
-	if (!is_removed && (status->role != NODE_STOPPED || last_error[0] == '\0' || awaits_donor()))
+	if (!is_removed && (status->role != NODE_STOPPED || last_error[0] == '\0' ||
+						shmem_error_is_shown(ERROR_OF_DONOR_WAIT)))
 		*out_since = monotonic_us();
 	if (is_removed || ms_since(*out_since) >= STOPPED_PATIENCE_MS)
 		ereport(ERROR,
@@ -402,7 +394,7 @@ report_copy(void)
 	snapshot_progress_get(&progress);
 	if (progress.phase == SNAPSHOT_NONE || progress.phase == SNAPSHOT_DONE)
 		return false;
-	if (progress.phase == SNAPSHOT_WAITING && awaits_donor())
+	if (progress.phase == SNAPSHOT_WAITING && shmem_error_is_shown(ERROR_OF_DONOR_WAIT))
 		ereport(NOTICE, (errmsg_internal("%s", shmem_last_error())));
 	else if (progress.phase == SNAPSHOT_WAITING)
 		ereport(NOTICE,

@@ -216,41 +216,18 @@ release_untagged(void)
 }
 
 static void
-adopt(Adoption *adoption, const char *name)
+adopt(void *argument)
 {
+	Adoption   *adoption = argument;
 	ListCell   *cell;
 
-	namestrcpy(&adoption->name, name);
-	foreach(cell, other_copies_to_discard(name, adoption->may_discard))
+	foreach(cell, other_copies_to_discard(NameStr(adoption->name), adoption->may_discard))
 		adoption->discarding_nodes[adoption->discarding_count++] = (uint32) lfirst_int(cell);
 	run(adoption->database, remove_old_state, adoption);
 	run(adoption->database, database_extension_prepare, adoption);
 	adoption->has_extension = true;
 	run(InvalidOid, begin_adoption, adoption);
 	run(adoption->database, end_adoption, adoption);
-}
-
-/* Returns the error, unless it is one that concerns the whole call. */
-static ErrorData *
-try_to_adopt(Adoption *adoption, const char *name)
-{
-	Attempt		attempt;
-	ErrorData  *volatile error = NULL;
-
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		adopt(adoption, name);
-		attempt_keep(&attempt);
-	}
-	PG_CATCH();
-	{
-		error = attempt_failed(&attempt);
-	}
-	PG_END_TRY();
-	if (error != NULL && error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION)
-		ReThrowError(error);
-	return error;
 }
 
 static void
@@ -277,9 +254,12 @@ replicate_one(const char *name, bool may_discard)
 		return NULL;
 	if (!OidIsValid(adoption.database))
 		return "this node does not have the database";
-	error = try_to_adopt(&adoption, name);
+	namestrcpy(&adoption.name, name);
+	error = attempt_try(adopt, &adoption, true);
 	if (error == NULL)
 		return NULL;
+	if (error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION)
+		ReThrowError(error);	/* it concerns the whole call */
 	if (adoption.has_extension && tagged_database_by_oid(adoption.database) == NULL)
 		run(InvalidOid, release_untagged, &adoption);
 	settle(&adoption);

@@ -1,6 +1,7 @@
 /*
  * problems_view.c
- *	  The function beneath quorum.problems: what each member has lately reported about itself.
+ *	  The function beneath quorum.problems: what each member has lately reported about itself.  Also
+ *	  whether this node asks for a clone.
  *
  * Runs in client backends, and never waits.  Locks: those of known_nodes.h.
  */
@@ -14,11 +15,13 @@
 #include "base/catalog/database_state.h"
 #include "base/node/identity.h"
 #include "base/util/compat.h"
+#include "ipc/apply/resync_state.h"
 #include "ipc/status/known_nodes.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_problems);
+PG_FUNCTION_INFO_V1(quorum_clone_request);
 
 /* All data nodes replicate the same, so this server can tell whether another one is independent. */
 static const char *
@@ -129,4 +132,15 @@ quorum_node_problems(PG_FUNCTION_ARGS)
 		put_problems(result, member->node_name, member->is_witness, &problems);
 	}
 	return (Datum) 0;
+}
+
+Datum
+quorum_clone_request(PG_FUNCTION_ARGS)
+{
+	RowBuilder	row = {0};
+
+	require_shared_state();
+	put(&row, BoolGetDatum(resync_state_asks_for_clone()));
+	put(&row, BoolGetDatum(resync_state_is_announced()));
+	return row_datum(fcinfo, &row);
 }

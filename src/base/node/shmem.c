@@ -152,6 +152,18 @@ shmem_set_error(ErrorSource source, const char *message)
 	LWLockRelease(QuorumShmem->lock);
 }
 
+bool
+shmem_error_is_shown(ErrorSource source)
+{
+	const char *text = QuorumShmem->errors[source];
+	bool		is_shown;
+
+	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
+	is_shown = text[0] != '\0' && strcmp(text, QuorumShmem->last_error) == 0;
+	LWLockRelease(QuorumShmem->lock);
+	return is_shown;
+}
+
 void
 shmem_withdraw_error(ErrorSource source, const char *prefix)
 {

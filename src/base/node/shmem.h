@@ -135,6 +135,7 @@ typedef enum ErrorSource
 {
 	ERROR_OF_CONSENSUS,
 	ERROR_OF_APPLY,
+	ERROR_OF_DONOR_WAIT,		/* the apply worker waits for a donor that lags */
 	ERROR_OF_COMPACTOR
 } ErrorSource;
 
@@ -240,6 +241,7 @@ extern void shmem_restart_consensus(void);
 /* The one place where a worker's trouble becomes visible in quorum.status.  NULL clears it. */
 extern void shmem_set_error(ErrorSource source, const char *message);
 extern void shmem_set_last_error(const char *message);	/* that of the consensus worker */
+extern bool shmem_error_is_shown(ErrorSource source);	/* as last_error */
 extern void shmem_withdraw_error(ErrorSource source, const char *prefix);	/* if it begins so */
 extern char *shmem_last_error(void);	/* palloc'd copy */
 

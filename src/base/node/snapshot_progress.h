@@ -13,9 +13,6 @@
 
 #include "base/util/shared_area.h"
 
-/* How last_error begins while the next attempt waits for a donor that lags. */
-#define AWAITED_DONOR_TEXT "waiting for donor node"
-
 /* In the order in which they occur; an attempt that fails goes to WAITING, and from there begins again. */
 typedef enum SnapshotPhase
 {

@@ -39,6 +39,7 @@ typedef struct TaskError
 	/* as in ErrorData */
 	char		message[TASK_TEXT_BYTES];
 	char		hint[TASK_TEXT_BYTES];
+	bool		needs_update;	/* the error has ERRNAME_NEEDS_UPDATE */
 	char		filename[NAMEDATALEN];
 } TaskError;
 

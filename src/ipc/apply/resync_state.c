@@ -13,6 +13,7 @@ typedef struct ResyncState
 	slock_t		mutex;
 	char		text[RESYNC_TEXT_BYTES];
 	volatile bool is_announced;
+	volatile bool asks_for_clone;
 	volatile bool is_pending;
 	ResyncRequest request;
 	ResyncResult result;		/* of the latest request that has finished */
@@ -34,11 +35,12 @@ const SharedArea resync_state_area = {
 };
 
 void
-resync_state_publish(const char *text, bool is_announced)
+resync_state_publish(const char *text, bool is_announced, bool asks_for_clone)
 {
 	SpinLockAcquire(&shared->mutex);
 	strlcpy(shared->text, text, sizeof(shared->text));
 	shared->is_announced = is_announced;
+	shared->asks_for_clone = asks_for_clone;
 	SpinLockRelease(&shared->mutex);
 }
 
@@ -57,6 +59,12 @@ bool
 resync_state_is_announced(void)
 {
 	return shared->is_announced;
+}
+
+bool
+resync_state_asks_for_clone(void)
+{
+	return shared->asks_for_clone;
 }
 
 bool

@@ -27,10 +27,14 @@ typedef struct ResyncResult
 
 extern const SharedArea resync_state_area;
 
-/* For quorum.status.  is_announced tells the other nodes that a resync is about to start here. */
-extern void resync_state_publish(const char *text, bool is_announced);
+/*
+ * For quorum.status.  is_announced tells the other nodes that a resync is about to start here, because an
+ * entry keeps failing.  asks_for_clone is for "quorumctl heal" (ipc/status/clone_wait.h).
+ */
+extern void resync_state_publish(const char *text, bool is_announced, bool asks_for_clone);
 extern char *resync_state_text(void);	/* palloc'd; empty while apply is running */
 extern bool resync_state_is_announced(void);
+extern bool resync_state_asks_for_clone(void);
 
 /* ---- the session that calls quorum.resync() ---- */
 

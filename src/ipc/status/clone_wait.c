@@ -25,7 +25,7 @@
 #define REFUSAL_PATH QUORUM_DIRECTORY "/clone_refusal"
 #define PLAN_PATH "pgsql_tmp_heal"	/* quorumctl touches it while its clone advances */
 
-/* quorumctl/commands/heal.py knows the second text. */
+/* quorumctl up to 1.4 looks for the second text. */
 static const char *const cause_texts[] = {
 	[CLONE_FOR_COMPACTED_LOG] = "the log that it needs is no longer kept",
 	[CLONE_FOR_FAILING_ENTRY] = "a log entry keeps failing",
@@ -78,7 +78,8 @@ clone_is_awaited(CloneCause cause)
 	obstacle = find_obstacle();
 	node_problem_set(PROBLEM_NEEDS_CLONE, cause_texts[cause]);
 	node_problem_set_or_clear(PROBLEM_CLONE_REFUSED, obstacle);
-	resync_state_publish(obstacle == NULL ? "waiting for a clone" : psprintf("no clone: %s", obstacle), is_announced);
+	resync_state_publish(obstacle == NULL ? "waiting for a clone" : psprintf("no clone: %s", obstacle),
+						 is_announced, true);
 	if (obstacle != NULL && !has_logged_obstacle)
 		ereport(LOG,
 				(errmsg("this node gets no clone: %s", obstacle),
@@ -95,7 +96,7 @@ clone_wait_end(void)
 	waiting_since_us = 0;
 	node_problem_clear(PROBLEM_NEEDS_CLONE);
 	node_problem_clear(PROBLEM_CLONE_REFUSED);
-	resync_state_publish("", false);
+	resync_state_publish("", false, false);
 }
 
 /* The consensus worker of such a node has stopped, and its apply worker has no work. */

@@ -4,7 +4,8 @@
  *
  * The server never replaces itself.  It keeps its data, and shows "waiting for a clone" in quorum.status.
  * If quorumctl refuses, or does not come within quorum.clone_timeout, it shows "no clone: " and the reason,
- * and the logical copy begins where one is possible.  quorumctl/commands/heal.py acts on both texts.
+ * and the logical copy begins where one is possible.  quorumctl/commands/heal.py learns of both states
+ * from quorum.clone_request().  Up to 1.4 it looked for these texts, so they must stay.
  *
  * Process: the apply worker; for a node that has lost durable state, the check worker.
  */

@@ -71,7 +71,8 @@ extern const ProblemKindRow problem_kinds[PROBLEM_KIND_COUNT];
 
 /*
  * A node with PROBLEM_LOST_STATE sends no reports.  It refuses links with this text, followed by the
- * problem's detail, and the other nodes pass that on as the error of their link.
+ * problem's detail, and the other nodes pass that on as the error of their link.  The text is part of the
+ * protocol since 1.4, whose reports have no other field for it.
  */
 #define LOST_STATE_PREFIX "this node has lost durable state: "
 

@@ -14,6 +14,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
+#include "base/util/error_names.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/stream_operations.h"
 
@@ -167,7 +168,9 @@ read_operation(WriteSetReader *reader, bool applies)
 	else if (kind == KIND_TRUNCATE)
 		read_truncate(reader, applies && quorum_cluster_slots);
 	else if (kind != KIND_MUTE && kind != KIND_UNMUTE)
-		writeset_malformed("unknown operation for logical decoding");
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED), errname(ERRNAME_NEEDS_UPDATE),
+				 errmsg("malformed write set: unknown operation for logical decoding")));
 	else if (applies)
 		changes_set_reloading(kind == KIND_MUTE);
 }

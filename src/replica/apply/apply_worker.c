@@ -138,6 +138,7 @@ static void
 show_error(const char *message)
 {
 	shmem_set_error(ERROR_OF_APPLY, message);
+	shmem_set_error(ERROR_OF_DONOR_WAIT, NULL);
 	state.error_shown = message != NULL;
 	if (message == NULL)
 	{
@@ -484,7 +485,12 @@ copy_tables(void)
 	state.copies = false;
 	shmem_wake_apply();			/* the log leads on from another index */
 	if (!copied && snapshot_donor_awaited() != NULL)
-		show_error(snapshot_donor_awaited());
+	{
+		/* In this order, a join never takes a wait that goes on for a failure. */
+		shmem_set_error(ERROR_OF_DONOR_WAIT, snapshot_donor_awaited());
+		shmem_set_error(ERROR_OF_APPLY, NULL);
+		state.error_shown = true;
+	}
 	if (!copied)
 		schedule_retry();
 	return copied;

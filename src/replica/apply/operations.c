@@ -10,6 +10,7 @@
 
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
+#include "base/util/error_names.h"
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
@@ -266,7 +267,9 @@ const OperationKind *
 operation_kind(WriteSetOperation kind)
 {
 	if ((unsigned int) kind >= lengthof(kinds) || kinds[kind].apply == NULL)
-		writeset_malformed("unknown operation");
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED), errname(ERRNAME_NEEDS_UPDATE),
+				 errmsg("malformed write set: unknown operation")));
 	return &kinds[kind];
 }
 

@@ -41,6 +41,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
+#include "base/util/error_names.h"
 #include "base/util/file_bytes.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
@@ -128,8 +129,7 @@ why_incurable(const ErrorData *error, bool is_transient)
 		return "a resync cannot cure a shortage of resources, a lock conflict or a missing file";
 	if (contains(error->filename, "tablespace.c"))
 		return "a resync would move tables to the default tablespace instead of creating the missing one";
-	if (contains(error->hint, "ALTER EXTENSION pg_quorum UPDATE") ||
-		contains(error->message, "write set: unknown operation"))
+	if (error_has_name(error, ERRNAME_NEEDS_UPDATE))
 		return "pg_quorum must be updated on this node";
 	return NULL;
 }
@@ -240,7 +240,7 @@ publish(const char *text, bool is_worth_logging)
 {
 	if (is_worth_logging && strncmp(text, resync_state_text(), RESYNC_TEXT_BYTES - 1) != 0)
 		ereport(LOG, (errmsg_internal("%s", text)));
-	resync_state_publish(text, failure.announced_us != 0);
+	resync_state_publish(text, failure.announced_us != 0, false);
 }
 
 static int64
@@ -304,7 +304,7 @@ resync_forget_failure(void)
 	memset(&failure, 0, sizeof(failure));
 	clone_wait_end();
 	node_problem_clear(PROBLEM_COPY_DIFFERS);
-	resync_state_publish("", false);
+	resync_state_publish("", false, false);
 }
 
 bool

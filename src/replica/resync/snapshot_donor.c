@@ -232,7 +232,7 @@ snapshot_donor_choose(Donor *donor, const SnapshotDemand *demand)
 	awaited[0] = '\0';
 	if (lagging != NULL && !has_ready && donors_failed > 0)
 	{
-		snprintf(awaited, sizeof(awaited), AWAITED_DONOR_TEXT " \"%s\" to apply log index " UINT64_FORMAT,
+		snprintf(awaited, sizeof(awaited), "waiting for donor node \"%s\" to apply log index " UINT64_FORMAT,
 				 lagging, needed_index());
 		pfree(status);
 		return false;

@@ -149,20 +149,15 @@ drop_extension(void *unused)
 	internal_query_run("DROP EXTENSION pg_quorum");
 }
 
-/* The extension stays, without any state, if a user's object depends on it. */
-static void
-try_to_drop_extension(void)
-{
-	(void) attempt_succeeds(drop_extension, NULL, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
-}
-
 static void
 remove_state(void *unused)
 {
 	if (has_extension())
 	{
 		forget_tables();
-		try_to_drop_extension();
+
+		/* The extension stays, without any state, if a user's object depends on it. */
+		(void) attempt_succeeds(drop_extension, NULL, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
 	}
 	database_set_stage(MyDatabaseId, STAGE_NONE);
 }

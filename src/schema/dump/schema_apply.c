@@ -19,6 +19,7 @@
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "base/util/error_names.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/exact_expressions.h"
 #include "schema/dump/script_details.h"
@@ -369,7 +370,7 @@ schema_apply_lock(void)
 {
 	if (!replicated_schemas_lock(RowExclusiveLock))
 		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_NEEDS_UPDATE),
 				 errmsg("the cluster has replicated schemas, which the installed extension version does not support"),
 				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on this node. Apply then resumes automatically.")));
 }

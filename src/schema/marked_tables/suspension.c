@@ -14,6 +14,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
+#include "base/util/error_names.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
 #include "log/sequences/interleaving.h"
@@ -24,8 +25,6 @@
 #include "tables/definitions/defined_table.h"
 #include "tables/definitions/table_dependents.h"
 #include "tables/rows/existing_copy.h"
-
-#define NOT_UPGRADED "the tables were resumed, but this node is not upgraded yet"
 
 static char *
 sum_text(const TableSum *sum)
@@ -222,8 +221,8 @@ void
 suspension_report_not_upgraded(const char *reason)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg(NOT_UPGRADED),
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_NOT_UPGRADED),
+			 errmsg("the tables were resumed, but this node is not upgraded yet"),
 			 errdetail_internal("%s", reason),
 			 errhint("Run the application's upgrade on this node, with quorum.ddl set to \"local\". "
 					 "Then call quorum.resume_tables() on this node.")));
@@ -232,7 +231,7 @@ suspension_report_not_upgraded(const char *reason)
 const char *
 suspension_stops_apply(const ErrorData *error)
 {
-	return error->message_id != NULL && strcmp(error->message_id, NOT_UPGRADED) == 0 ? error->detail : NULL;
+	return error_has_name(error, ERRNAME_NOT_UPGRADED) ? error->detail : NULL;
 }
 
 void

@@ -17,6 +17,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
+#include "base/util/error_names.h"
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "log/rows/type_labels.h"
@@ -43,7 +44,7 @@ table_history_require(void)
 {
 	if (!table_history_exists())
 		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_NEEDS_UPDATE),
 				 errmsg("DDL on a replicated table needs version 1.4 of extension \"pg_quorum\""),
 				 errhint("Run ALTER EXTENSION pg_quorum UPDATE.")));
 }

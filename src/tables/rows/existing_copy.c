@@ -14,12 +14,11 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "base/util/error_names.h"
 #include "log/rows/table_rows.h"
 #include "tables/apply_internal.h"
 #include "tables/rows/existing_copy.h"
 #include "tables/rows/referenced_rows.h"
-
-#define OTHER_ROWS "local table \"%s.%s\" has other rows than the table that was marked"
 
 /* The IDs (uint64) of the latest marking's tables whose rows were kept, in TopMemoryContext. */
 static List *kept_tables = NIL;
@@ -103,8 +102,8 @@ void
 existing_copy_report(const NewTable *table)
 {
 	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg(OTHER_ROWS, table->schema_name, table->table_name),
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_OTHER_ROWS),
+			 errmsg("local table \"%s.%s\" has other rows than the table that was marked", table->schema_name, table->table_name),
 			 errdetail("Taking the origin's rows would delete rows that only this node has."),
 			 errhint("Save the rows that you need, and empty the table on this node. It then receives "
 					 "the cluster's rows.")));
@@ -115,5 +114,5 @@ existing_copy_stops_apply(const ErrorData *error)
 {
 	if (referenced_rows_were_refused(error))
 		return error->detail;
-	return error->message_id != NULL && strcmp(error->message_id, OTHER_ROWS) == 0 ? error->message : NULL;
+	return error_has_name(error, ERRNAME_OTHER_ROWS) ? error->message : NULL;
 }

@@ -33,14 +33,13 @@
 #include "base/node/shmem.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
+#include "base/util/error_names.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
 #include "tables/rows/referenced_rows.h"
-
-#define REASSIGNED "local rows would reference other rows than before"
 
 /* In place of a column's hash: the row is the same on all nodes, whatever values an upgrade has given it. */
 #define SAME_ROW PG_UINT64_MAX
@@ -446,8 +445,8 @@ referenced_rows_check(Oid relid)
 	}
 	if (changes.reassigned != NULL)
 		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg(REASSIGNED),
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_KEYS_REASSIGNED),
+				 errmsg("local rows would reference other rows than before"),
 				 errdetail_internal("%s", changes.reassigned),
 				 errhint(RENUMBER_HINT)));
 	shmem_get_identity(&identity);
@@ -459,7 +458,7 @@ referenced_rows_check(Oid relid)
 bool
 referenced_rows_were_refused(const ErrorData *error)
 {
-	return error->message_id != NULL && strcmp(error->message_id, REASSIGNED) == 0;
+	return error_has_name(error, ERRNAME_KEYS_REASSIGNED);
 }
 
 void

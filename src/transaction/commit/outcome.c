@@ -21,6 +21,7 @@
 #include "base/catalog/home_only.h"
 #include "base/node/commit_token.h"
 #include "base/node/shmem.h"
+#include "base/util/error_names.h"
 #include "base/util/internal_query.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
@@ -168,8 +169,11 @@ propose_fence(uint64 hash, bool is_chosen, CertifierVerdict *verdict)
 		MemoryContextSwitchTo(context);
 		error = CopyErrorData();
 		FlushErrorState();
-		if (strstr(error->message, "not committed") != NULL)
+		if (error_has_name(error, ERRNAME_NOT_COMMITTED))
+		{
 			error->message = pstrdup("could not determine the outcome of the transaction: this node cannot reach a quorum");
+			error->constraint_name = NULL;
+		}
 		ReThrowError(error);
 	}
 	PG_END_TRY();

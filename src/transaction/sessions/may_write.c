@@ -11,6 +11,7 @@
 #include "base/node/former_member.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
+#include "base/util/error_names.h"
 #include "ipc/status/failover_watch.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/refusal.h"
@@ -44,20 +45,20 @@ gate_report_no_writes(void)
 		gate_report_witness();
 	if (reason == REFUSAL_STARTING)
 		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errname(ERRNAME_NOT_COMMITTED),
 				 errmsg("no quorum: the transaction was not committed"),
 				 errdetail("This node has just started, and has not reached the other nodes yet."),
 				 errhint("Retry, or connect to another node.")));
 	if (reason == REFUSAL_LEFT_BEHIND)
 		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errname(ERRNAME_NOT_COMMITTED),
 				 errmsg("this node was left behind by the cluster: the transaction was not committed"),
 				 errdetail_internal("%s", shmem_last_error()),
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
 						 "call quorum.leave_cluster(force => true). " REJOIN_HINT)));
 	if (reason == REFUSAL_REMOVED)
 		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errname(ERRNAME_NOT_COMMITTED),
 				 errmsg("this node was removed from the cluster: the transaction was not committed"),
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
 						 "call quorum.leave_cluster(). " REJOIN_HINT)));
@@ -68,19 +69,19 @@ gate_report_no_writes(void)
 				 errhint("See last_error in quorum.status.")));
 	if (reason == REFUSAL_MINORITY)
 		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errname(ERRNAME_NOT_COMMITTED),
 				 errmsg("no quorum: the transaction was not committed"),
 				 errdetail_minority(&status, &identity),
 				 errhint("Connect to a node in the majority, or retry when more nodes are back.")));
 	if (reason == REFUSAL_NO_LEADER)
 		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errname(ERRNAME_NOT_COMMITTED),
 				 errmsg("no quorum: the transaction was not committed"),
 				 errdetail("Node \"%s\" has links with %d of %d voters, but no leader with a majority responded in time.",
 						   identity.node_name, status.voters_reachable, status.voter_count),
 				 errhint("Retry, or connect to another node.")));
 	ereport(ERROR,
-			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION), errname(ERRNAME_NOT_COMMITTED),
 			 errmsg("this node is not ready to take writes: the transaction was not committed"),
 			 errdetail("An election is under way, or node \"%s\" has not applied all of the log yet.", identity.node_name),
 			 errhint("Retry.")));

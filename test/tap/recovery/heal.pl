@@ -55,6 +55,7 @@ $away->start;
 my $old_identifier = $away->sql($identifier);
 QuorumCluster::wait_until('the node to ask for a clone',
 	sub { ($away->status('resync_status') // '') eq 'waiting for a clone' });
+is($away->sql('SELECT * FROM quorum.clone_request()'), 't|f', 'programs learn of the request without its words');
 QuorumCluster::wait_until('the leader to hear of that', sub {
 	$writer->sql(q{SELECT node_name FROM quorum.problems WHERE problem = 'needs_clone'}) eq $away->name });
 

@@ -22,6 +22,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
 #include "base/node/workers.h"
+#include "base/util/error_names.h"
 #include "base/util/owner_privileges.h"
 #include "base/util/worker_cleanup.h"
 #include "base/util/worker_step.h"
@@ -155,6 +156,7 @@ note_error(DatabaseTask *task, const ErrorData *error)
 
 	result->sqlerrcode = error->sqlerrcode;
 	result->name_was_taken = apply_name_is_taken(error);
+	result->needs_update = error_has_name(error, ERRNAME_NEEDS_UPDATE);
 	if (task->kind == TASK_COPY)
 	{
 		result->is_remedied = snapshot_after_database_error(error->sqlerrcode);

@@ -12,6 +12,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/catalog/unfinished_copy.h"
+#include "base/util/error_names.h"
 #include "base/util/wait.h"
 #include "ipc/apply/worker_slots.h"
 #include "ipc/positions/position.h"
@@ -43,7 +44,8 @@ raise_error(void)
 {
 	has_error = true;
 	ThrowErrorData(&(ErrorData) {.elevel = ERROR, .sqlerrcode = error.sqlerrcode, .message = error.message,
-								 .hint = error.hint[0] != '\0' ? error.hint : NULL, .filename = error.filename});
+								 .hint = error.hint[0] != '\0' ? error.hint : NULL, .filename = error.filename,
+								 .constraint_name = error.needs_update ? ERRNAME_NEEDS_UPDATE : NULL});
 	pg_unreachable();
 }
 
