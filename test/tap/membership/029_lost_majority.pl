@@ -52,6 +52,8 @@ foreach my $call ('quorum.force_new_cluster()', 'quorum.force_new_cluster(false)
 	is($refusal->{sqlstate}, '55000', "$call is refused");
 	like($refusal->{stderr}, qr/DETAIL:.*after log index \d+ that only the other voters received are lost permanently/, 'and says what may be lost');
 	like($refusal->{stderr}, qr/HINT:.*accept_data_loss => true/, 'and how it is confirmed');
+	like($refusal->{stderr}, qr/was not confirmed.*CONSTRAINT NAME:  quorum_not_confirmed/s,
+		'quorumctl knows the error by its name, and up to 1.4 by these words');
 }
 is($survivor->query("BEGIN; $force")->{sqlstate}, '25001', 'not in a transaction block');
 is($survivor->query(q{INSERT INTO t VALUES (2000, 'minority')}, timeout => 20)->{sqlstate}, '25006', 'refusals have changed nothing');

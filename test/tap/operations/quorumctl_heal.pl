@@ -316,6 +316,9 @@ sub failing_entry
 	Healing::configure($n3, 'quorum.resync_after' => '1s');
 	fail_entry('once');
 	Healing::wait_for_status($n3, $WAITING);
+	is($n3->sql(q{SELECT is_pending, entry_fails, detail FROM quorum.clone_request(), quorum.node_problems()
+		WHERE (node_name, problem) = ('n3', 'needs_clone')}), 't|t|a log entry keeps failing',
+		'the request has its cause, also in the words that quorumctl 1.4 looks for');
 	like(Healing::until_done($n3), qr/^clone/m, 'heal rebuilds a node whose entry keeps failing');
 	is_back('after an entry that failed');
 
