@@ -94,3 +94,15 @@ own_locks_list_except(LOCKMODE mode, bool (*is_ruled_out) (Oid relid))
 	list_deduplicate_oid(listed);
 	return listed;
 }
+
+bool
+own_locks_include(Oid relid, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (LOCKMODE held = mode; held <= AccessExclusiveLock; held++)
+		if (lock_is_held(&tag, held))
+			return true;
+	return false;
+}

@@ -24,4 +24,7 @@ extern List *own_locks_list(LOCKMODE mode);
 /* The same without those that `is_ruled_out`, which is cheaper than a lookup and restricted like `visit`. */
 extern List *own_locks_list_except(LOCKMODE mode, bool (*is_ruled_out) (Oid relid));
 
+/* Does this process hold that lock on the relation, or a stronger one? */
+extern bool own_locks_include(Oid relid, LOCKMODE mode);
+
 #endif							/* QUORUM_OWN_LOCKS_H */

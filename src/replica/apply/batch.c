@@ -17,6 +17,7 @@
 #include "base/util/worker_step.h"
 #include "ipc/flow/flow_control.h"
 #include "ipc/positions/position.h"
+#include "ipc/proposals/turn.h"
 #include "ipc/services/service_changes.h"
 #include "replica/apply/apply.h"
 #include "replica/apply/apply_process.h"
@@ -92,6 +93,7 @@ apply_entry(const Batch *batch, const LogItem *item, bool *is_last)
 	flow_control_begin_entry(reader.data.len - reader.data.cursor);
 	if (reader.header.piece_count > 0)
 	{
+		/* A large transaction is a batch of its own, and too large to be collected for workers. */
 		*is_last = true;
 		is_applied = batch->applied_entries == 0;
 		if (is_applied)
@@ -105,6 +107,8 @@ apply_entry(const Batch *batch, const LogItem *item, bool *is_last)
 		int			start = reader.data.cursor;
 
 		CHECK_FOR_INTERRUPTS();
+
+		/* An entry can be left to the next transaction only while none of its changes is applied. */
 		if (operation_has(operation, OPERATION_CONTROL) && reader.changes_read == 1 && batch->applied_entries > 0)
 			is_applied = false;
 		else if (!parallel_apply_take(&reader, operation, table_id, index, item->origin))
@@ -141,8 +145,15 @@ batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
 {
 	SearchEffort effort;
 
+	Assert(item->index > batch->last_index && item->index > turn_applied_index());
+
+	/* An entry that was chosen without a local owner never gets one, or it would commit twice. */
+	Assert(!turn_is_owned(item->index));
 	if (!apply_entry(batch, item, is_last))
+	{
+		Assert(batch->applied_entries > 0); /* or the caller would never get past it */
 		return false;
+	}
 	parallel_apply_end_entry(item->index);
 	batch->applied_entries++;
 	batch->bytes += item->length;
@@ -173,6 +184,9 @@ batch_commit(Batch *batch, uint64 entries)
 	uint64		last_index = batch->last_index;
 	uint64		rows = parallel_apply_finish(last_index, entries);
 
+	/* A database worker has no first_index: it commits ahead, and the apply worker passes its entries. */
+	Assert(own_database_tag() != 0 ? last_index > turn_applied_index() : batch->first_index == turn_applied_index() + 1);
+	Assert(!turn_is_suspended() && !apply_is_tentative);
 	apply_note_entry(last_index, 0);
 	position_update(last_index);
 	row_apply_close_tables();

@@ -7,9 +7,12 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
 
 #include "base/catalog/table_health.h"
 #include "base/node/shmem.h"
+#include "base/util/compat.h"
 #include "base/util/error_names.h"
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
@@ -19,6 +22,7 @@
 #include "log/markers/stream_operations.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/named_sequences.h"
+#include "replica/apply/locks/lock_checks.h"
 #include "replica/apply/operations.h"
 #include "replica/verify/check_worker.h"
 #include "schema/databases/database_changes.h"
@@ -28,6 +32,7 @@
 #include "schema/marked_tables/table_history.h"
 #include "schema/replay/ddl_checked.h"
 #include "tables/apply_internal.h"
+#include "tables/definitions/table_dependents.h"
 #include "tables/indexes/analyze_queue.h"
 #include "tables/indexes/reindex_queue.h"
 #include "tables/rows/large_object_apply.h"
@@ -277,6 +282,16 @@ void
 operation_apply(const Operation *operation)
 {
 	const OperationKind *kind = operation_kind(operation->kind);
+	LocalTransactionId transaction PG_USED_FOR_ASSERTS_ONLY = LOCAL_XID(MyProc);
+	Oid			user PG_USED_FOR_ASSERTS_ONLY = GetUserId();
+
+	Assert(IsTransactionState());
+
+	/* Without the timer, nobody would abort a local transaction that blocks this process. */
+	Assert(lock_checks_are_running());
+
+	/* The permission to drop local objects ends with the resync for which it was given. */
+	Assert(!table_dependents_may_drop());
 
 	if (kind->flags & OPERATION_CONTROL)
 	{
@@ -289,6 +304,10 @@ operation_apply(const Operation *operation)
 	}
 	else
 		kind->apply(operation);
+
+	/* An entry commits with its position, or not at all.  The next operation may be another role's. */
+	Assert(LOCAL_XID(MyProc) == transaction && !IsSubTransaction());
+	Assert(GetUserId() == user && !InSecurityRestrictedOperation());
 
 	/*
 	 * Each operation sees the effects of those before it.  This does nothing after an operation that

@@ -211,6 +211,8 @@ try_database(const SnapshotReceiver *receiver, const DatabaseRecord *database, b
 	DatabaseTask *task = database_task_new(TASK_COPY, find_database(database->tag), database->name);
 	TaskOutcome outcome;
 
+	/* A database may be replaced only under the mark, which keeps this node out of service. */
+	Assert(is_trial || is_pending);
 	task->copy = (CopyOrder) {
 		.snapshot_handle = receiver->instance->snapshot_handle,
 		.is_trial = is_trial,
@@ -333,6 +335,7 @@ instance_copy_others(const SnapshotReceiver *receiver, IncomingInstance *instanc
 void
 instance_copy_unmark(const IncomingInstance *instance)
 {
+	Assert(is_pending);
 	instance_mark_copied(instance->highest_index);
 }
 

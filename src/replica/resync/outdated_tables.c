@@ -14,10 +14,12 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
+#include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/common/schema_tables.h"
+#include "schema/dump/copy_steps.h"
 #include "tables/apply_internal.h"
 #include "tables/definitions/name_conflicts.h"
 #include "tables/definitions/table_definition.h"
@@ -31,6 +33,7 @@ outdated_table_clear(Oid relid)
 		"SELECT string_agg(format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname), ';')"
 		" FROM pg_constraint WHERE conrelid = $1 AND contype = 'f' AND conparentid = 0", OID_PARAMETER(relid));
 
+	Assert(own_locks_include(relid, AccessExclusiveLock));
 	schema_table_empty(relid);
 	if (drops != NULL)
 		run_sql(drops);
@@ -57,6 +60,8 @@ outdated_table_restore(const IncomingTable *table, List **unfinished)
 	const char *schema = quote_identifier(table->schema_name);
 	Oid			namesake = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
 
+	/* No client may have seen the emptied table.  A copy in steps commits, but is on a new node. */
+	Assert(copy_is_in_steps() || own_locks_include(relid, AccessExclusiveLock));
 	if (OidIsValid(namesake) && namesake != relid)
 		name_conflict_set_aside(namesake, "A replicated table was renamed.");
 	name_conflicts_free_part_names(table->schema_name, table->definition, relid);

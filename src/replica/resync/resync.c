@@ -410,6 +410,9 @@ resync_run(void)
 	Peers		peers;
 
 	runs_request = resync_request_is_pending();
+
+	/* A request cannot be withdrawn, so one that the caller has seen never turns into an automatic resync. */
+	Assert(runs_request || failure.is_due || instance_copy_is_pending());
 	if (runs_request)
 		request = resync_request_get();
 	else if (!instance_copy_is_pending())

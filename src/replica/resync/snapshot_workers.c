@@ -95,6 +95,7 @@ copy_table(const TableQueue *queue, SnapshotReceiver *receiver, TableJob *job)
 	bool		imports = NameStr(queue->snapshot_id)[0] != '\0';
 	bool		has_rows;
 
+	Assert(!job->is_begun);
 	job->is_begun = true;
 	table.schema_name = NameStr(job->schema_name);
 	table.table_name = NameStr(job->table_name);
@@ -411,6 +412,9 @@ snapshot_install_each(SnapshotReceiver *receiver, const List *tables, uint64 ind
 	dsm_segment *segment;
 	TableQueue *queue;
 
+	/* Tables may commit one by one only under the mark of a copy in steps. */
+	Assert(copy_is_in_steps());
+	Assert(workers == NIL);		/* invariant 3 */
 	copy_transaction_commit();
 	segment = dsm_create(size, 0);
 	on_dsm_detach(segment, stop_workers, (Datum) 0);

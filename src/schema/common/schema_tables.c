@@ -15,7 +15,6 @@
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "storage/bufmgr.h"
-#include "storage/lock.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -28,6 +27,7 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/own_locks.h"
 #include "log/sequences/interleaving.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/common/schema_tables.h"
@@ -229,18 +229,6 @@ schema_tables_forget_unfit(const List *objects)
 		interleaving_end(lfirst_oid(cell));
 }
 
-static bool
-is_locked_by_us(Oid relid)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; mode++)
-		if (lock_is_held(&tag, mode))
-			return true;
-	return false;
-}
-
 List *
 schema_tables_interleave_sequences(const List *objects)
 {
@@ -253,7 +241,7 @@ schema_tables_interleave_sequences(const List *objects)
 
 		/* GRANT takes no lock on the table and changes no column, so it must not wait for one here. */
 		if (object->classId == RelationRelationId && replicated_table_by_relid(object->objectId) != NULL &&
-			is_locked_by_us(object->objectId) && interleaving_begin(object->objectId))
+			own_locks_include(object->objectId, AccessShareLock) && interleaving_begin(object->objectId))
 			changed = lappend_oid(changed, object->objectId);
 	}
 	return changed;

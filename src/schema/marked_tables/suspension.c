@@ -16,6 +16,7 @@
 #include "base/catalog/suspended_tables.h"
 #include "base/util/error_names.h"
 #include "base/util/internal_query.h"
+#include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
 #include "log/sequences/interleaving.h"
 #include "log/sequences/sequences.h"
@@ -49,6 +50,8 @@ freeze(Oid relid, uint64 table_id, const char *shared_sum)
 {
 	char	   *own_sum = sum_text(existing_copy_sums(relid, 0));
 
+	/* The resumption compares with this checksum, so it must be that of the last shared state. */
+	Assert(own_locks_include(relid, AccessExclusiveLock));
 	replicated_table_forget_locally(table_id);
 	interleaving_end(relid);
 	suspended_table_add(relid, table_id, shared_sum != NULL ? shared_sum : own_sum, own_sum);

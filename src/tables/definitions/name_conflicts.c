@@ -24,6 +24,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
+#include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/apply_internal.h"
@@ -184,6 +185,8 @@ name_conflict_save_rows(Oid relid)
 	RangeVar   *copy;
 	char	   *copy_name;
 
+	/* The caller goes on to empty the table, so a row that arrived after the copy would be lost. */
+	Assert(own_locks_include(relid, AccessExclusiveLock));
 	if (!has_rows(relid))
 		return;
 	schema = create_schema_for(relid);
@@ -272,6 +275,7 @@ may_hold_rows(Oid relid, const char *definition)
 bool
 name_conflict_take_over(Oid relid, NewTable *table, const char *reason, List **unfinished)
 {
+	Assert(own_locks_include(relid, AccessExclusiveLock));	/* its owner and definition stay as checked */
 	if (may_hold_rows(relid, table->definition))
 	{
 		if (defined_table_difference(relid, table->definition) == NULL)

@@ -191,6 +191,8 @@ still_exists(const ObjectAddress *object)
 static void
 drop_dependent(const Dependent *dependent)
 {
+	Assert(may_drop);
+
 	/* It may have been dropped with an earlier one, or by its user. */
 	AcquireDeletionLock(&dependent->address, 0);
 	if (still_exists(&dependent->address))

@@ -112,6 +112,7 @@ builder_queue_add(BuilderTask task, int delay_ms)
 		queue->items[queue->count++] = (Waiting) {task, due};
 	else
 		fits = false;
+	Assert(queue->count <= (int) lengthof(queue->items));
 	SpinLockRelease(&queue->mutex);
 	if (!fits)
 		visit_request(task.database);
@@ -164,6 +165,7 @@ builder_queue_begin(BuilderTask task)
 	{
 		for (builder = queue->builders; builder->pid != 0; builder++)
 			;
+		Assert(builder < queue->builders + MOST_BUILDERS);	/* has_room() gives each kind half */
 		builder->task = task;
 		builder->database = builder->table = InvalidOid;
 		builder->pid = MyProcPid;
@@ -188,6 +190,7 @@ void
 builder_queue_end(Builder *builder)
 {
 	SpinLockAcquire(&queue->mutex);
+	Assert(builder->pid == MyProcPid);
 	builder->pid = 0;
 	SpinLockRelease(&queue->mutex);
 }

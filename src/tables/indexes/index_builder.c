@@ -478,6 +478,7 @@ rebuild(const IndexNote *request, MemoryContext context)
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; CONCURRENTLY pops it */
+	Assert(XactReadOnly);		/* what the owner's functions wrote would not be replicated */
 	if (!is_concurrent)
 		(void) set_config_option("lock_timeout", REINDEX_LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_LOCAL, true, 0, false);

@@ -37,6 +37,7 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "base/util/attempt.h"
+#include "base/util/own_locks.h"
 #include "base/util/owner_privileges.h"
 #include "tables/apply_internal.h"
 #include "tables/indexes/index_notes.h"
@@ -81,6 +82,9 @@ mark_invalid(Oid index_id, Relation table, bool is_to_be_built)
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for index %u", index_id);
 	index = (Form_pg_index) GETSTRUCT(tuple);
+
+	/* A transaction that has used the index would go on using it, and miss the later rows. */
+	Assert(!index->indisvalid || own_locks_include(index_id, AccessExclusiveLock));
 	restricts_rows = index->indisunique || index->indisexclusion;
 	index->indcheckxmin = restricts_rows || is_to_be_built;	/* it awaits a rebuild */
 	index->indisvalid = index->indisready = false;
@@ -183,6 +187,7 @@ own_indexes_note_commit(void)
 {
 	ListCell   *cell;
 
+	Assert(!IsTransactionState());	/* an abort would make the indexes valid again */
 	foreach(cell, to_invalidate)
 	{
 		FailedIndex *failed = lfirst(cell);
@@ -193,6 +198,15 @@ own_indexes_note_commit(void)
 		pfree(failed);
 	}
 }
+
+#ifdef USE_ASSERT_CHECKING
+/* Index expressions are the owner's code, and this process is a superuser. */
+static bool
+runs_as_owner(Relation table)
+{
+	return GetUserId() == table->rd_rel->relowner && InSecurityRestrictedOperation();
+}
+#endif
 
 static void
 work_on(Relation index, bool is_own)
@@ -220,6 +234,7 @@ own_indexes_open(ResultRelInfo *table)
 	ListCell   *cell;
 	bool	   *are_own;
 
+	Assert(runs_as_owner(table->ri_RelationDesc));
 	if (to_invalidate != NIL)
 		invalidate_failed(table->ri_RelationDesc);
 	indexes = RelationGetIndexList(table->ri_RelationDesc);
@@ -233,6 +248,9 @@ own_indexes_open(ResultRelInfo *table)
 
 		if (index->rd_index->indisready)
 		{
+			/* A parallel worker runs no code of users (replica/apply/parallel/bucket_rules.c). */
+			Assert(defer_check == NULL || !index_calls_functions_of_users(index));
+
 			/* An index that is ready but not valid is being built. */
 			are_own[table->ri_NumIndices] = !index->rd_index->indisvalid ||
 				is_leftover_name(RelationGetRelationName(index)) || may_be_invalidated(index);
@@ -278,6 +296,7 @@ own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *ro
 	RelationPtr indexes = table->ri_IndexRelationDescs;
 	IndexInfo **infos = table->ri_IndexRelationInfo;
 
+	Assert(runs_as_owner(table->ri_RelationDesc));
 	table->ri_NumIndices = 1;
 	for (int i = 0; i < count; i++)
 	{

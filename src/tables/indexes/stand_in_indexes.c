@@ -27,6 +27,7 @@
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
+#include "base/util/own_locks.h"
 #include "base/util/owner_privileges.h"
 #include "tables/apply_internal.h"
 #include "tables/indexes/stand_in_indexes.h"
@@ -76,6 +77,7 @@ stand_in_keep(Oid index)
 	OwnerPrivileges saved;
 	Oid			copy;
 
+	Assert(own_locks_include(relid, ShareUpdateExclusiveLock)); /* no builder finishes meanwhile */
 	if (own_indexes_unbuilt(relid) == NIL || !can_stand_in(index))
 		return false;
 

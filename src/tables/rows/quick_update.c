@@ -24,6 +24,7 @@
 #include "common/hashfn.h"
 #include "pgstat.h"
 #include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/datum.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -77,6 +78,8 @@ fetch_version(Relation relation, ItemPointerData tid, Size wanted_room, TupleTab
 	HeapTuple	tuple = &((BufferHeapTupleTableSlot *) found)->base.tupdata;
 	Buffer		buffer = ReadBuffer(relation, ItemPointerGetBlockNumber(&tid));
 	bool		is_found = search_chain(relation, buffer, tid, tuple, all_are_dead);
+
+	Assert(TTS_IS_BUFFERTUPLE(found));
 
 	/* The new row may lack its unchanged columns so far, so the old one tells how large it is. */
 	if (is_found && wanted_room != NO_PRUNING)
@@ -137,6 +140,9 @@ static bool
 find_at(Relation relation, Relation primary_key, TupleTableSlot *key, ItemPointerData tid,
 		Size wanted_room, TupleTableSlot *found)
 {
+	/* The lock keeps VACUUM from truncating the page between the check and the read. */
+	Assert(CheckRelationLockedByMe(relation, RowExclusiveLock, true));
+	Assert(primary_key->rd_index->indrelid == RelationGetRelid(relation));
 	if (ItemPointerIsValid(&tid) && table_has_page(relation, ItemPointerGetBlockNumber(&tid)) &&
 		fetch_version(relation, tid, wanted_room, found, NULL) && has_key(primary_key, key, found))
 		return true;

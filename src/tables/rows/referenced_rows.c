@@ -234,6 +234,8 @@ find_references(Oid relid, const List *ignored, bool with_all_columns)
 	InternalIdentity saved;
 	ListCell   *cell;
 
+	/* The rows are found by a query, and then read by TID without a snapshot. */
+	Assert(CheckRelationLockedByMe(table, ShareLock, true));
 	internal_identity_assume(&saved);	/* for all rows, and the same text on all nodes */
 	foreach(cell, catalog_scan_by_oid(ConstraintRelationId, InvalidOid, NULL, Anum_pg_constraint_confrelid, relid))
 	{

@@ -104,6 +104,7 @@ row_locator_add(RowLocator *locator, TupleTableSlot *row)
 	ChainNode	node = {.tid = row->tts_tid};
 	uint32	   *head;
 
+	Assert(ItemPointerIsValid(&row->tts_tid));	/* the row has been stored */
 	if (locator->node_count == PG_UINT32_MAX)
 		return true;			/* the caller searches the table for what is missing here */
 	head = find_chain(locator, row, &node.tag);
@@ -147,6 +148,7 @@ row_locator_take(RowLocator *locator, TupleTableSlot *wanted,
 static void
 return_buckets(void *locator)
 {
+	Assert(total_buckets >= ((RowLocator *) locator)->bucket_count);
 	total_buckets -= ((RowLocator *) locator)->bucket_count;
 }
 

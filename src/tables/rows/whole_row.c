@@ -32,6 +32,7 @@
 #include "miscadmin.h"
 #include "nodes/bitmapset.h"
 #include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -384,6 +385,8 @@ whole_row_find(WholeRowFinder *finder, Relation relation, TupleTableSlot *wanted
 	uint64		wasted_before = finder->wasted;
 	bool		is_found;
 
+	/* A locator holds TIDs, which a rewrite of the table would change. */
+	Assert(CheckRelationLockedByMe(relation, RowExclusiveLock, true));
 	if (finder->locator == NULL && locator_pays_off(finder, relation))
 	{
 		finder->locator = row_locator_build(relation, finder->context);

@@ -17,6 +17,7 @@
 
 #include "ipc/apply/open_requests.h"
 #include "ipc/proposals/proposal_queue.h"
+#include "ipc/proposals/turn.h"
 #include "log/entries/entry_database.h"
 #include "replica/apply/confirm/confirm_request.h"
 #include "replica/apply/confirm/dry_run.h"
@@ -128,6 +129,8 @@ confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 {
 	Served	   *served = served_of(request->chunks.piece_group);
 
+	/* The answer is valid only if this node has all that the transaction has seen. */
+	Assert(item->index == turn_applied_index() + 1);
 	if (!served->has_answer)
 	{
 		uint32		tag = tag_of_request(request);

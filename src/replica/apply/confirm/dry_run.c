@@ -103,6 +103,8 @@ attempt(const LogItem *item, const ConfirmRequest *request)
 		EmitErrorReport();
 	}
 	PG_END_TRY();
+
+	/* Both paths hold interrupts, so a cancel that was meant for this run cannot hit the next entry. */
 	set_running(0, 0);
 	tentative_end();
 	apply_process_clean_up(context);
@@ -150,6 +152,8 @@ dry_run(const LogItem *item, const ConfirmRequest *request, ConfirmAnswer *answe
 	ErrorData  *error;
 	bool		has_answer;
 
+	/* The rollback would take the caller's work along. */
+	Assert(!IsTransactionOrTransactionBlock());
 	if (is_obsolete(item->origin, request->chunks.piece_group))
 		return false;
 	pgstat_report_activity(STATE_RUNNING, "dry run of a transaction with DDL");

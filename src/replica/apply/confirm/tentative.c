@@ -23,6 +23,7 @@
 void
 tentative_begin(void)
 {
+	Assert(!apply_is_tentative);	/* the reset would hide a nextval() */
 	ResetSequenceCaches();		/* for sequence_nextval_was_called() */
 	apply_is_tentative = true;
 }
@@ -36,6 +37,7 @@ tentative_end(void)
 void
 tentative_check(void)
 {
+	Assert(apply_is_tentative);
 	row_apply_close_tables();
 
 	/* The commit has to update the position row. */

@@ -68,6 +68,7 @@ apply_batch(const DatabaseTask *task, int place)
 	{
 		LogItem		item;
 
+		/* A round is repeated after an error or a crash, and a part of it may have committed. */
 		if (position_includes(&position, task->indexes[place]))
 			continue;
 		chosen_log_read_item(task->indexes[place], &item);
@@ -123,6 +124,7 @@ survey(DatabaseTask *task)
 static void
 run_task(DatabaseTask *task)
 {
+	Assert(task->database == MyDatabaseId);
 	apply_name_was_taken = task->name_was_taken;
 	if (task->kind != TASK_SURVEY)
 		database_extension_install();

@@ -14,6 +14,7 @@
 #include "base/catalog/unfinished_copy.h"
 #include "base/util/error_names.h"
 #include "base/util/wait.h"
+#include "base/util/worker_cleanup.h"
 #include "ipc/apply/worker_slots.h"
 #include "ipc/positions/position.h"
 #include "ipc/proposals/turn.h"
@@ -104,6 +105,8 @@ try_to_delegate(void)
 {
 	TaskOutcome outcome;
 
+	/* The deadlock detector does not see this wait. */
+	worker_assert_holds_nothing();
 	lock_checks_stop();			/* the database worker has its own timer */
 	outcome = database_task_run();
 
@@ -179,6 +182,7 @@ plan_round(uint64 first_index, uint64 last_index, uint32 *tags)
 	Size		bytes = 0;
 	int			count = 0;
 
+	Assert(most_entries > 0 && most_entries <= LONG_ROUND_ENTRIES);
 	for (uint64 index = first_index; index <= last_index; index++)
 	{
 		LogItem		item;
@@ -186,6 +190,11 @@ plan_round(uint64 first_index, uint64 last_index, uint32 *tags)
 		bool		is_alone;
 
 		chosen_log_read_item(index, &item);
+
+		/*
+		 * Within a round the databases commit in any order.  So it ends before an entry that needs all
+		 * earlier ones: one that orders the databases, one that a client commits, or a dry run.
+		 */
 		is_alone = entry_orders_databases(&item);
 		if (count > 0 && (is_alone || turn_is_owned(index) || confirm_request_is_due(&item, &request)))
 			break;
@@ -240,6 +249,9 @@ round_apply(uint64 first_index, uint64 last_index, uint64 failed_index, bool may
 	static uint32 tags[LONG_ROUND_ENTRIES];
 	int64		began_us = monotonic_us();
 	int			count;
+
+	Assert(first_index == turn_applied_index() + 1 && first_index <= last_index);
+	Assert(!has_error);			/* or the next error would be taken for a database worker's */
 
 	/* The home database may need several transactions or attempts for one round. */
 	if (first_index <= done_until)

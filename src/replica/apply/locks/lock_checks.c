@@ -169,6 +169,12 @@ lock_checks_stop(void)
 	is_running = false;
 }
 
+bool
+lock_checks_are_running(void)
+{
+	return is_running;
+}
+
 /*
  * PostgreSQL does not cancel the signal of a timeout that was disabled, and its handler sets the latch.
  * A process that starts the timer whenever it wakes would never sleep, so the signal is held back.

@@ -149,6 +149,7 @@ changes_per_round(void)
 void
 parallel_apply_begin(uint64 first_index, uint64 backlog, bool may_be_round)
 {
+	Assert(!batch.is_collecting && batch.workers == 0); /* the last round has ended, or was reported */
 	batch = (Batch) {.first_index = first_index, .last_index = first_index, .began_us = monotonic_us()};
 	if (VERSION_IS_TESTED && may_be_round && first_index > serial_until)
 		batch.workers = choose_workers(backlog);

@@ -15,6 +15,7 @@
 #include "common/hashfn.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
@@ -229,6 +230,7 @@ parallel_batch_run_serially(void)
 		flow_control_count_work(change->length);
 	}
 	mark_ended_entries(current->change_count);
+	Assert(current->ends.cursor == current->ends.len);
 	row_apply_close_tables();
 	current = NULL;
 }
@@ -258,6 +260,12 @@ measure_buckets(ChangeBucket *buckets)
 	{
 		int			bucket = bucket_of(change_at(i));
 
+		/* Unless the workers only prefetch, a change without a bucket would be lost. */
+		Assert(bucket != NO_BUCKET || current->only_prefetch);
+
+		/* Invariant 3.  No operation has closed the table since its changes were collected. */
+		Assert(!RelationHasReferenceCountZero(change_at(i)->table->relation));
+		Assert(CheckRelationLockedByMe(change_at(i)->table->relation, RowExclusiveLock, true));
 		if (bucket == NO_BUCKET)
 			continue;
 		used += buckets[bucket].change_count == 0;
@@ -290,6 +298,7 @@ copy_changes(const ChangeBucket *buckets, char *target)
 		}
 		source += length;
 	}
+	Assert(source == current->bytes.data + current->bytes.len);
 }
 
 static int
@@ -412,6 +421,7 @@ run_workers(int workers, const ChangeBucket *buckets, int bucket_count)
 	DestroyParallelContext(context);
 	ExitParallelMode();
 
+	/* A value may have moved between rows of two buckets, so only now is a duplicate an error. */
 	for (uint32 i = 0; i < recheck_count; i++)
 		recheck_unique(&rechecks[i]);
 	return workers;

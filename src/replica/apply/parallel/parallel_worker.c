@@ -14,6 +14,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "executor/tuptable.h"
 #include "libpq/libpq.h"
 #include "miscadmin.h"
@@ -180,6 +181,9 @@ apply_buckets(void)
 {
 	static PQcommMethods methods;
 
+	/* With the guards off, a worker without the leader's transaction ID would assign one of its own. */
+	Assert(TransactionIdIsValid(GetCurrentTransactionIdIfAny()));
+	Assert(!XLogLogicalInfoActive());
 	if (shared->uses_page_locks)
 		leave_lock_group();
 	worker_number = ParallelWorkerNumber;

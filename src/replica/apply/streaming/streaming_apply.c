@@ -6,9 +6,9 @@
  * of the worker slots; latches are set after it is released.
  *
  * A slot starts FREE, and is QUEUED until its transaction may have a worker.  It is STARTING once its
- * process has been requested, WORKING while that process applies chunks, and IN_TURN once the apply
- * worker has handed it the final entry.  It is IDLE while a process that has confirmed and committed
- * DDL waits for the next transaction.  Only the apply worker takes a slot out of FREE and QUEUED.
+ * process has been requested, WORKING while that process applies chunks, and FINAL_ENTRY once the apply
+ * worker has handed that over.  It is IDLE while a process that has confirmed and committed DDL waits
+ * for the next transaction.  may_enter() says which process may make which change.
  */
 #include "postgres.h"
 
@@ -74,7 +74,7 @@ typedef struct WorkerSlot
 	uint32		chunks;			/* these two: see streaming_report_chunks */
 	uint32		chunk_us;
 	uint64		streamed_index;	/* see streaming_report_applied */
-	uint64		entry_index;	/* the final entry, if IN_TURN */
+	uint64		entry_index;	/* the final entry, in state FINAL_ENTRY */
 } WorkerSlot;
 
 /* The counts are also read without the mutex. */
@@ -144,15 +144,45 @@ publish_progress(void)
 	pg_atomic_write_u64(&QuorumShmem->performed_ahead, least);
 }
 
+#ifdef USE_ASSERT_CHECKING
+/* The apply worker reads QUEUED slots without the mutex, so no other process may change those. */
+static bool
+may_enter(const WorkerSlot *slot, StreamingState state)
+{
+	bool		is_apply_worker = MyProcPid == QuorumShmem->apply_pid;
+
+	switch (slot->state)
+	{
+		case STREAMING_FREE:
+			return is_apply_worker && state == STREAMING_QUEUED;
+		case STREAMING_QUEUED:
+			return is_apply_worker && (state == STREAMING_STARTING || state == STREAMING_FREE);
+		case STREAMING_STARTING:
+			return is_apply_worker ? state == STREAMING_QUEUED || state == STREAMING_FREE : state == STREAMING_WORKING;
+		case STREAMING_WORKING:
+			return slot == own ? state == STREAMING_QUEUED || state == STREAMING_FREE :
+				is_apply_worker && state == STREAMING_FINAL_ENTRY;
+		case STREAMING_FINAL_ENTRY:
+			return slot == own ? state == STREAMING_IDLE || state == STREAMING_FREE :
+				is_apply_worker && state == STREAMING_FINAL_ENTRY;
+		case STREAMING_IDLE:
+			return slot == own ? state == STREAMING_FREE : is_apply_worker && state == STREAMING_WORKING;
+	}
+	return false;
+}
+#endif
+
 /* The caller holds the mutex. */
 static void
 set_state(WorkerSlot *slot, StreamingState state)
 {
 	bool		had_task = has_task(slot);
 
+	Assert(slot < shared->slots + shared->used && may_enter(slot, state));
 	shared->queued += (state == STREAMING_QUEUED) - (slot->state == STREAMING_QUEUED);
 	slot->state = state;
 	shared->working += (int) has_task(slot) - (int) had_task;
+	Assert(shared->queued >= 0 && shared->queued <= shared->working && shared->working <= shared->used);
 	publish_progress();
 }
 
@@ -256,6 +286,7 @@ give_to_idle_worker(WorkerSlot *queued)
 		if (!is_given && slot->state == STREAMING_IDLE && !slot->is_leaving &&
 			slot->task.database_tag == queued->task.database_tag)
 		{
+			/* The process keeps its slot, so the task moves there.  The counts go by the old states. */
 			queued->pid = slot->pid;
 			queued->process = slot->process;
 			*slot = *queued;

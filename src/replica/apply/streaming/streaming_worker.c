@@ -389,6 +389,7 @@ note_request(const LogItem *item)
 static void
 confirm(void)
 {
+	Assert(!streamed.must_wait && !has_next_chunk());
 	if (!streamed.has_confirmed)
 	{
 		streamed.stream.is_ended = true;
@@ -501,6 +502,10 @@ finish(uint64 entry_index)
 	row_apply_close_tables();
 	service_changes_notify();
 	PopActiveSnapshot();
+
+	/* Nothing else moves the applied index between the handover and this commit. */
+	Assert(turn_applied_index() + 1 == entry_index);
+	Assert(!apply_is_tentative);
 	streamed.committing_index = entry_index;
 	CommitTransactionCommand();
 	if (streamed.is_confirming)
@@ -547,6 +552,8 @@ run(void)
 			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
 							 must_yield() ? YIELD_CHECK_MS : TIMEOUT_MS, quorum_wait(WAIT_APPLY_MAIN));
 	}
+
+	/* The final entry may have been handed over before this process had seen the last chunks. */
 	while (streamed.next_index < entry_index)
 		examine_entry(streamed.next_index++);
 	finish(entry_index);
