@@ -288,6 +288,15 @@ skip_entry(const LogItem *item)
 	ereport(WARNING, (errmsg("log index %llu was not applied: a majority has agreed to skip it", (unsigned long long) index)));
 }
 
+/* Its streaming worker is about to commit.  This process waits for that, unless it was interrupted or restarted. */
+static bool
+entry_is_handed_over(void)
+{
+	int			place = 0;
+
+	return streaming_next_with_final_entry(&place) != 0;
+}
+
 /*
  * If that was asked for: then the log before it may go, which tells what is in the tables as long as the row does not.  Whoever performs an entry for this worker is
  * about to move the row.
@@ -295,10 +304,9 @@ skip_entry(const LogItem *item)
 static void
 record_position(void)
 {
-	int			place = 0;
 	uint64		index = turn_take_record();
 
-	if (index == 0 || streaming_next_with_final_entry(&place) != 0)
+	if (index == 0 || entry_is_handed_over())
 		return;
 	StartTransactionCommand();
 	position_record(index);
@@ -548,10 +556,12 @@ go_on(void)
 	pinned_table_follow();
 	if (!state.is_witness)
 		unlogged_tables_follow(snapshot_is_due());
+
+	/* A copy that began before that commit could replace the tables with older ones, under the newer position. */
 	if (snapshot_is_due())
-		return copy_tables();
+		return !entry_is_handed_over() && copy_tables();
 	if (resync_is_due() || instance_copy_is_pending())
-		return resync();
+		return !entry_is_handed_over() && resync();
 	interleaving_reconcile();
 	if (turn_applied_index() >= state.admission_index)
 		interleaving_end_join();

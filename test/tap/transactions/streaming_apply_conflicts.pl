@@ -76,6 +76,33 @@ ok($outcome eq '00000' || $outcome eq '40001', 'of two that change the same row 
 ok($small->{ok} || $small->{sqlstate} eq '40001', 'whichever that is');
 $cluster->assert_same_digest('item', 'and all nodes are equal');
 
+# ---- resync_waits_for_a_worker_that_has_its_final_entry, also if the apply worker's own wait is interrupted
+$cluster->wait_applied;
+$far->sql(q{ALTER SYSTEM SET quorum.lock_grace_period = '1min'});
+$far->sql('SELECT pg_reload_conf()');
+$holder = WaitingSession->new($far);
+$holder->run('BEGIN; LOCK TABLE whole IN SHARE MODE');
+my $offset = -s $far->logfile;
+$leader->sql(q{INSERT INTO whole SELECT i, repeat(md5(i::text), 10) FROM generate_series(50001, 70000) AS i}, timeout => 120);
+my $final = $leader->sql(q{SELECT max(log_index) FROM quorum.log WHERE verdict = 'applied'});
+QuorumCluster::wait_until('the handover', sub {
+	$far->sql("SELECT applied_index = $final - 1 AND chosen_index >= $final FROM quorum.status") eq 't' });
+ok(workers($far) > 0, 'a streaming worker is blocked at its final entry');
+my $requester = WaitingSession->new($far);
+$requester->send('SELECT quorum.resync()');
+QuorumCluster::wait_until('the request', sub {
+	$far->sql(q{SELECT wait_event_type FROM pg_stat_activity WHERE pid = } . $requester->backend_pid) eq 'Extension' });
+$far->sql('SELECT pg_cancel_backend(' . $far->worker_pid('apply') . ')');
+$far->wait_for_log(qr/canceling statement due to user request/, $offset);
+$holder->finish;
+is($requester->outcome(120), '00000', 'a resync that is requested then succeeds');
+$requester->finish;
+like(slurp_file($far->logfile, $offset), qr/\A(?:(?!copying the replicated tables).)*$performed_ahead/s,
+	'and begins only after that worker has committed');
+$cluster->assert_same_digest('whole', 'with all of its rows');
+$far->sql('ALTER SYSTEM RESET quorum.lock_grace_period');
+$far->sql('SELECT pg_reload_conf()');
+
 # ---- its_sender_dies
 if (QuorumCluster::is_long_run())    # the others wait half a minute for more of it
 {

@@ -504,7 +504,7 @@ finish(uint64 entry_index)
 	PopActiveSnapshot();
 
 	/* Nothing else moves the applied index between the handover and this commit. */
-	Assert(turn_applied_index() + 1 == entry_index);
+	Assert(turn_applied_index() + 1 == entry_index && !turn_is_suspended());
 	Assert(!apply_is_tentative);
 	streamed.committing_index = entry_index;
 	CommitTransactionCommand();
