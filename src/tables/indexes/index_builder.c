@@ -499,13 +499,17 @@ rebuild(const IndexNote *request, MemoryContext context)
 }
 
 static void
-invalidate_index(Oid index, const ErrorData *error)
+invalidate_index(const IndexNote *request, const ErrorData *error, MemoryContext context)
 {
+	Oid			index = request->object;
 	bool		is_invalidated;
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	is_invalidated = get_rel_name(index) == NULL || own_indexes_invalidate_new(index, error->message);
+
+	/* The failure has released the table, so a client may have built the index, and be using it. */
+	is_invalidated = lock_table_of(request, ShareUpdateExclusiveLock, context) == NULL ||
+		own_indexes_invalidate_new(index, error->message);
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	if (!is_invalidated)
@@ -550,7 +554,7 @@ rebuild_or_invalidate(const IndexNote *request, MemoryContext context)
 		EmitErrorReport();
 		error = worker_recover(context);
 		if (request->kind == NOTE_MEMORY)
-			invalidate_index(request->object, error);
+			invalidate_index(request, error, context);
 		else
 			mark_damaged(request->object);
 	}

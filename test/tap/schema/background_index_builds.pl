@@ -55,6 +55,27 @@ foreach my $table ('part', 'small')
 	is(on_each('SELECT count(*) FROM trace'), '0 0 0', "an index of table $table is built read-only");
 }
 
+# ---- a build fails, and a client that has waited for the table builds the index before the builder has reacted
+$leader->sql(sprintf(q{CREATE FUNCTION fails_in_builder(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN
+	IF current_setting(''port'') = ''%d'' AND current_setting(''test.is_client'', true) IS NULL THEN
+		PERFORM pg_advisory_xact_lock(7); RAISE ''not in the builder'';
+	END IF; RETURN $1; END'}, $follower->port));
+my ($gate, $mender) = map { WaitingSession->new($follower) } 1 .. 2;
+my $blocked_by = sub { $follower->sql("SELECT pid FROM pg_stat_activity WHERE $_[0] = ANY (pg_blocking_pids(pid))") };
+my $builder;
+$gate->run('SELECT pg_advisory_lock(7)');
+$leader->sql('CREATE INDEX contested ON part (fails_in_builder(i))', timeout => 60);
+QuorumCluster::wait_until('the build to begin', sub { $builder = $blocked_by->($gate->backend_pid) });
+$mender->send('BEGIN; SET LOCAL test.is_client = on; LOCK TABLE part; REINDEX INDEX contested; COMMIT');
+QuorumCluster::wait_until('the client to wait', sub { $blocked_by->($builder) });
+$gate->finish;
+$mender->outcome(60);
+$mender->finish;
+$cluster->wait_for_index_builder($follower);
+is($follower->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'contested'::regclass}), 't',
+	'an index that a client has built stays valid after the failure of the builder');
+$leader->sql('DROP INDEX contested', timeout => 60);
+
 # ---- a session that has forgotten its transaction holds up the build: a change of the table waits for neither
 my $reader = WaitingSession->new($follower);
 my $unbuilt = q{SELECT count(*) FROM pg_index WHERE NOT indisvalid AND indexrelid::regclass::text !~ '_cc(new|old)'};
