@@ -14,6 +14,7 @@
 
 #include <signal.h>
 
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -129,6 +130,8 @@ dismiss(WorkerSlot *slot, Oid database)
 			free_slot(slot);	/* its process will find that it is not wanted */
 	}
 	SpinLockRelease(&shared->mutex);
+
+	/* An idle worker exits when it sees is_leaving, but a busy one does not look at that. */
 	if (seen.pid != 0 && has_task)
 		(void) kill(seen.pid, SIGTERM);
 	else if (seen.pid != 0)
@@ -249,6 +252,7 @@ database_task_reclaim(void)
 {
 	WorkerSlot *holder = shared->holder;
 
+	Assert(MyProcPid == QuorumShmem->apply_pid);
 	if (holder != NULL)
 		stop_worker(holder, InvalidOid);
 }
@@ -276,7 +280,11 @@ offer_task(void)
 	WorkerSlot *found = NULL;
 	WorkerSlot	copy = {0};
 
+	Assert(OidIsValid(shared->task.database));
 	SpinLockAcquire(&shared->mutex);
+	Assert(shared->holder == NULL); /* invariant 1 */
+
+	/* The database's own slot wins over a free one, whichever comes first. */
 	FOREACH_SLOT(slot)
 		if ((slot->database == shared->task.database && !slot->is_leaving) ||
 			(found == NULL && !OidIsValid(slot->database)))
@@ -364,6 +372,7 @@ static void
 detach(int code, Datum argument)
 {
 	SpinLockAcquire(&shared->mutex);
+	Assert(own->pid == MyProcPid);
 	free_slot(own);
 	SpinLockRelease(&shared->mutex);
 	own = NULL;
@@ -377,6 +386,7 @@ database_worker_attach(Datum argument)
 	FOREACH_SLOT(slot)
 		if (slot->ticket == DatumGetUInt32(argument))
 		{
+			Assert(slot->pid == 0 && own == NULL);
 			slot->pid = MyProcPid;
 			slot->latch = MyLatch;
 			own = slot;
@@ -417,7 +427,10 @@ database_task_await(void)
 void
 database_task_finish(void)
 {
+	/* Invariant 1: the apply worker goes on as soon as the task has no holder. */
+	Assert(!IsTransactionOrTransactionBlock());
 	SpinLockAcquire(&shared->mutex);
+	Assert(shared->holder == own);
 	own->is_leaving |= shared->task.kind == TASK_SURVEY;
 	shared->is_returned = true;
 	pg_write_barrier();

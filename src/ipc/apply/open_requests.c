@@ -132,6 +132,7 @@ open_requests_note_entry(uint64 index, const LogItem *item, const char *payload)
 	ChunkHead	head = {.kind = CHUNK_DATA};
 	bool		has_closed = false;
 
+	Assert(MyProcPid == QuorumShmem->consensus_pid);
 	if (item->verdict == LOG_VERDICT_PIECE)
 		(void) chunk_peek(payload, item->length, &head);
 	has_noted_answer |= head.kind == CHUNK_ANSWER;
@@ -220,6 +221,7 @@ open_requests_stop_waiting(void)
 void
 open_requests_begin_confirming(uint64 group)
 {
+	/* If no place is free, the only loss is that this worker's blocker is not reported. */
 	for (int i = 0; i < MOST_REQUESTS && own_confirmer == NULL; i++)
 	{
 		uint32		nobody = 0;

@@ -55,6 +55,8 @@ pinned_table_ask(Oid relid)
 	uint64		free_place = 0;
 	Deadline	deadline;
 
+	/* Otherwise this backend would wait for itself. */
+	Assert(asked == 0);
 	while (!pg_atomic_compare_exchange_u64(&pin->wanted, &free_place, request))
 	{
 		free_place = 0;
@@ -74,6 +76,7 @@ pinned_table_let_go(void)
 {
 	if (asked == 0)
 		return;
+	Assert(pg_atomic_read_u64(&pin->wanted) == asked);
 	asked = 0;
 	pg_atomic_write_u64(&pin->wanted, 0);
 	shmem_wake_apply();
@@ -122,6 +125,7 @@ pinned_table_follow(void)
 	uint64		wanted = pg_atomic_read_u64(&pin->wanted);
 	uint64		held = pg_atomic_read_u64(&pin->held);
 
+	Assert(MyProcPid == QuorumShmem->apply_pid);
 	if (wanted == held)
 		return;
 	worker_on_cleanup(forget_locks);

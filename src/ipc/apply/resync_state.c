@@ -111,6 +111,7 @@ resync_request_get(void)
 	ResyncRequest request;
 
 	SpinLockAcquire(&shared->mutex);
+	Assert(shared->is_pending);
 	request = shared->request;
 	SpinLockRelease(&shared->mutex);
 	return request;
@@ -120,6 +121,7 @@ void
 resync_request_finish(int sqlerrcode, const char *message)
 {
 	SpinLockAcquire(&shared->mutex);
+	Assert(shared->is_pending);
 	shared->result.sqlerrcode = sqlerrcode;
 	strlcpy(shared->result.message, message, sizeof(shared->result.message));
 	shared->is_pending = false;

@@ -112,6 +112,10 @@ bulk_flow_take(int held)
 	Size		chunk_bytes = 0;
 
 	SpinLockAcquire(&flow->mutex);
+	Assert(held <= flow->taken);
+	Assert(!is_waiting || (held == 0 && flow->waiting > 0));
+
+	/* A backend that has a place gets no second one while another backend has none. */
 	if (flow->taken < PLACES && (held == 0 || flow->waiting == 0))
 	{
 		flow->taken++;
@@ -166,6 +170,7 @@ bulk_flow_begin_early(void)
 void
 bulk_flow_end_early(void)
 {
+	Assert(!pg_atomic_unlocked_test_flag(&flow->has_early_sender));
 	pg_atomic_clear_flag(&flow->has_early_sender);
 }
 

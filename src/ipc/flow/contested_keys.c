@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "catalog/namespace.h"
+#include "miscadmin.h"
 #include "storage/condition_variable.h"
 #include "utils/lsyscache.h"
 
@@ -63,6 +64,8 @@ contested_key_note_loss(uint64 hash, uint32 node_id)
 	ContestedKey *key = &shared->keys[hash % KEY_SLOTS];
 	Loser	   *loser = &key->losers[node_id % QUORUM_MAX_MEMBERS];
 
+	/* The only writer takes no lock.  Half an update merely changes how long a reader waits. */
+	Assert(MyProcPid == QuorumShmem->consensus_pid);
 	if (key->hash != hash)
 		*key = (ContestedKey) {hash};
 	if (ms_since(loser->owed_until) > FORGET_AFTER_MS)

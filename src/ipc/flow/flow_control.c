@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "storage/spin.h"
 
 #include "base/node/config.h"
@@ -184,6 +185,7 @@ flow_control_wait(uint64 change_bytes)
 	 * abort and must go on to find that out.  When the time runs out it goes on as well: its commit
 	 * is as safe as any other, and an error would turn a slow replica into an outage.
 	 */
+	Assert(InterruptHoldoffCount == 0);
 	deadline = deadline_in_ms(flow_control_longest_wait_ms());
 	while (wait_us > 0 && !abort_mark_get_own(NULL) &&
 		   wait_until(deadline, (long) Min((wait_us + 999) / 1000, POLL_MS), WAIT_FLOW_CONTROL))

@@ -103,6 +103,8 @@ flow_queue_wait_us(FlowQueue *queue, int64_t now_us, FlowTicket ticket)
 		if (ticket.place <= lane->served)
 			queue->large_passed_us = queue->served_us;
 	}
+
+	/* With a rate of 0, serve() has let everything pass, so this does not divide by it. */
 	ahead = ticket.place - lane->served;
 	return ahead > 0 ? (int64_t) (ahead / queue->rate * 1e6) + 1 : 0;
 }

@@ -9,6 +9,7 @@
 #include "miscadmin.h"
 #include "port/atomics.h"
 
+#include "base/node/shmem.h"
 #include "ipc/positions/database_positions.h"
 #include "ipc/proposals/turn.h"
 
@@ -48,6 +49,9 @@ last_tagged_index(void)
 void
 note_tagged_index(uint64 index)
 {
+	/* There is one writer, so the maximum needs no compare-and-swap. */
+	Assert(MyProcPid == QuorumShmem->consensus_pid);
+
 	/* A consensus worker that is restarted delivers old entries again. */
 	if (index > last_tagged_index())
 		pg_atomic_write_u64(&shared->last_tagged_index, index);
@@ -57,6 +61,7 @@ note_tagged_index(uint64 index)
 void
 note_long_round(uint64 last_index)
 {
+	Assert(MyProcPid == QuorumShmem->apply_pid);
 	if (last_index > pg_atomic_read_u64(&shared->long_rounds_until))
 		pg_atomic_write_u64(&shared->long_rounds_until, last_index);
 	pg_write_barrier();

@@ -21,6 +21,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/namespace.h"
+#include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -33,6 +34,7 @@
 #include "base/util/table_pages.h"
 #include "ipc/positions/position_ring.h"
 #include "ipc/positions/position_versions.h"
+#include "ipc/proposals/abort_marks.h"
 
 #define PLACE_ATTRIBUTE 1
 #define INDEX_ATTRIBUTE 2
@@ -169,6 +171,13 @@ position_ring_update(uint64 index)
 	Buffer		buffer;
 	uint64		previous;
 
+	/*
+	 * Invariant 1: the entry that had this row before is applied, and the next one cannot be
+	 * granted before this one is.  So the update never waits for a row lock.
+	 */
+	Assert(proposal_is_granted(MyProcPid));
+	Assert(index > turn_applied_index() && index <= turn_applied_index() + COMMIT_WINDOW);
+	Assert(new_place < 0);
 	if (!OidIsValid(position_ring_relid()))
 		AcceptInvalidationMessages();	/* the extension was just updated */
 	relation = table_open(position_ring_relid(), RowExclusiveLock);

@@ -132,6 +132,9 @@ search_rows(Search *search, Oid relid, int row_count, Snapshot snapshot)
 	BlockNumber start = 0;
 
 	Assert(row_count == 1 || row_count == COMMIT_WINDOW);
+
+	/* Otherwise the versions that it sees could be pruned during the search. */
+	Assert(snapshot->regd_count > 0 || snapshot->active_count > 0);
 	*search = (Search) {table_open(relid, AccessShareLock), snapshot, row_count, row_count};
 	for (int place = 0; place < row_count; place++)
 	{

@@ -12,7 +12,9 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "miscadmin.h"
 
+#include "base/node/shmem.h"
 #include "ipc/proposals/abandoned_commits.h"
 #include "ipc/proposals/proposal_queue_internal.h"
 #include "ipc/proposals/turn.h"
@@ -21,6 +23,7 @@ void
 abandoned_commit_note_whole_table(int slot)
 {
 	SpinLockAcquire(&proposal_queue->mutex);
+	Assert(proposal_queue->slots[slot].pid == MyProcPid && proposal_queue->slots[slot].kind == PROPOSAL_WRITE_SET);
 	proposal_queue->slots[slot].has_whole_table = true;
 	SpinLockRelease(&proposal_queue->mutex);
 }
@@ -40,6 +43,7 @@ highest_own_xid(void)
 void
 abandoned_commit_note(const ProposalSlot *item)
 {
+	Assert(item->pid == MyProcPid && item->state != PROPOSAL_QUEUED);
 	if (item->kind == PROPOSAL_WRITE_SET)
 		proposal_queue->given_up_xid = Max(proposal_queue->given_up_xid, highest_own_xid());
 	for (int i = 0; i < GIVEN_UP_KINDS; i++)
@@ -48,6 +52,8 @@ abandoned_commit_note(const ProposalSlot *item)
 
 		if (item->kind != PROPOSAL_WRITE_SET || (i == GIVEN_UP_WHOLE_TABLE && !item->has_whole_table))
 			continue;
+
+		/* Until its entry is delivered it has no index, only a sequence number. */
 		if (item->state == PROPOSAL_PROPOSED)
 			abandoned->sequence = Max(abandoned->sequence, item->sequence);
 		else
@@ -87,10 +93,14 @@ abandoned_commits_settle(uint64 oldest_sequence)
 {
 	uint64		chosen_index;
 
+	Assert(MyProcPid == QuorumShmem->consensus_pid);
 	if (*(volatile uint64 *) &proposal_queue->given_up[GIVEN_UP_ANY].sequence == 0)
 		return;
 	chosen_index = turn_chosen_index();
 	SpinLockAcquire(&proposal_queue->mutex);
+
+	/* Otherwise the unlocked test above would skip a write set that locks a whole table. */
+	Assert(proposal_queue->given_up[GIVEN_UP_WHOLE_TABLE].sequence <= proposal_queue->given_up[GIVEN_UP_ANY].sequence);
 	for (int i = 0; i < GIVEN_UP_KINDS; i++)
 	{
 		GivenUp    *abandoned = &proposal_queue->given_up[i];

@@ -73,6 +73,11 @@ mark_proposed(int slot, AbortMark *known, const AbortMark *mark)
 		known->signal_at = mark->marked_at + CAUGHT_AFTER_US;
 		return item->latch;
 	}
+
+	/*
+	 * A PROPOSED one keeps its locks until the log has rejected or chosen it, and a GRANTED one is
+	 * about to release them.
+	 */
 	if (item->state != PROPOSAL_CHOSEN)
 		return NULL;
 	item->must_yield = true;
@@ -164,6 +169,7 @@ abort_mark_get_own(AbortMark *mark)
 pg_attribute_hot bool
 abort_mark_take_at_end(AbortMark *mark)
 {
+	Assert(MyProc == NULL || !LocalTransactionIdIsValid(LOCAL_XID(MyProc)));
 	pg_memory_barrier();
 	if (MyProc == NULL || !is_marked_for_abort(MyProc->fpLocalTransactionId))
 		return false;

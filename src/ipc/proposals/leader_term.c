@@ -70,6 +70,8 @@ leader_term_now_ms(void)
 void
 leader_term_end_session(TermSession *session, int pid)
 {
+	/* kill() would take 0 for the whole process group. */
+	Assert(pid > 0);
 	pg_atomic_write_u32(&session->may_write, 0);
 	pg_atomic_write_u32(&session->pid, 0);
 	(void) kill(pid, SIGTERM);
@@ -99,6 +101,7 @@ leader_term_admit_sessions(void)
 void
 leader_term_invalidate(uint64 term)
 {
+	/* A transaction of an earlier term must not end the current one. */
 	if (term != NO_LEADER_TERM && pg_atomic_compare_exchange_u64(&LeaderTermShmem->held_index, &term, NO_LEADER_TERM))
 		shmem_wake_consensus();
 }

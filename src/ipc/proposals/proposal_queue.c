@@ -159,6 +159,7 @@ proposal_reserve_slot(Size length)
 
 	if (slot == NO_SLOT || (proposal_queue->payload_memory > 0 && proposal_queue->payload_memory + length > PAYLOAD_MEMORY))
 		return NO_SLOT;
+	Assert(proposal_queue->slots[slot].state == PROPOSAL_FREE);
 	proposal_queue->free_head = proposal_queue->slots[slot].next;
 	proposal_queue->slots_used = Max(proposal_queue->slots_used, slot + 1);
 	proposal_queue->slots[slot].memory = length;
@@ -180,6 +181,7 @@ proposal_free_slot(int slot)
 	ProposalSlot *item = &proposal_queue->slots[slot];
 	dsa_pointer payload = item->payload;
 
+	Assert(proposal_queue->held_count > 0 && proposal_queue->payload_memory >= item->memory);
 	if (item->state == PROPOSAL_CHOSEN && proposal_awaits_apply(item->kind))
 		proposal_queue->detached_waiting--;
 	proposal_queue->payload_memory -= item->memory;
@@ -239,6 +241,7 @@ put_into_queue(int slot, ProposalKind kind, dsa_pointer payload, Size length, in
 {
 	ProposalSlot *item = &proposal_queue->slots[slot];
 
+	Assert(item->state == PROPOSAL_FREE && item->memory == length);
 	item->state = PROPOSAL_QUEUED;
 	item->kind = kind;
 	item->sequence = proposal_queue->next_sequence++;
@@ -383,6 +386,7 @@ proposal_poll(int slot, ProposalOutcome *outcome)
 	ProposalSlot *item = &proposal_queue->slots[slot];
 
 	SpinLockAcquire(&proposal_queue->mutex);
+	Assert(item->pid == MyProcPid);
 	outcome->state = item->state;
 	outcome->log_index = item->log_index;
 	outcome->verdict = item->verdict;
@@ -401,6 +405,7 @@ proposal_take_turn(int slot)
 	SpinLockAcquire(&proposal_queue->mutex);
 	if (item->state == PROPOSAL_CHOSEN && waiting_index[slot] != 0 && turn_may_grant(waiting_index[slot]))
 	{
+		Assert(abort_marks[MyBackendId].transaction != item->transaction);
 		item->state = PROPOSAL_GRANTED;
 		proposal_queue->highest_granted = Max(proposal_queue->highest_granted, waiting_index[slot]);
 		taken = true;
@@ -416,6 +421,7 @@ proposal_withdraw(int slot)
 	bool		withdrawn = false;
 
 	SpinLockAcquire(&proposal_queue->mutex);
+	Assert(proposal_queue->slots[slot].pid == MyProcPid);
 	if (proposal_queue->slots[slot].state == PROPOSAL_QUEUED)
 	{
 		list_remove_queued(slot);
@@ -479,6 +485,8 @@ proposal_release(int slot)
 	dsa_pointer payload;
 
 	SpinLockAcquire(&proposal_queue->mutex);
+	Assert(proposal_queue->slots[slot].pid == MyProcPid && waiting_index[slot] == 0);
+	Assert(proposal_queue->slots[slot].state != PROPOSAL_QUEUED && proposal_queue->slots[slot].state != PROPOSAL_PROPOSED);
 	payload = proposal_free_slot(slot);
 	SpinLockRelease(&proposal_queue->mutex);
 	free_payload(payload);
@@ -579,6 +587,7 @@ proposal_payload_done(int slot)
 	dsa_pointer payload;
 
 	SpinLockAcquire(&proposal_queue->mutex);
+	Assert(item->state == PROPOSAL_PROPOSED || item->state == PROPOSAL_ABANDONED);
 	if (item->state == PROPOSAL_ABANDONED || item->kind == PROPOSAL_NOTE)
 		payload = proposal_free_slot(slot);
 	else

@@ -174,6 +174,7 @@ finish_move(uint64 index, TransactionId xid, int slot)
 
 	if (slot != NO_SLOT)
 		(void) proposal_free_slot(slot);	/* the payload was freed when it was proposed */
+	Assert(proposal_queue->open_index >= proposal_queue->applied_index);
 	move.applied = proposal_queue->applied_index;
 	move.is_others = proposal_queue->open_index == move.applied;
 	SpinLockRelease(&proposal_queue->mutex);
@@ -289,6 +290,7 @@ turn_list_commits(uint64 after_index, LocalCommit *commits)
 	int			count;
 
 	SpinLockAcquire(&proposal_queue->mutex);
+	Assert(proposal_queue->highest_committed <= proposal_queue->highest_granted);
 	last = Max(proposal_queue->highest_granted, after_index);
 	count = last - after_index <= LOCAL_COMMITS ? (int) (last - after_index) : -1;
 	for (int i = 0; i < count; i++)
@@ -321,6 +323,7 @@ turn_release_order(void)
 
 	SpinLockAcquire(&proposal_queue->mutex);
 	old_limit = grant_limit();
+	Assert(proposal_queue->order_holders > 0);
 	proposal_queue->order_holders--;
 	note_owners(&wakeups, old_limit);
 	SpinLockRelease(&proposal_queue->mutex);

@@ -77,6 +77,8 @@ append(int id, Size length)
 {
 	Waiter	   *waiter = &line->waiters[id];
 
+	Assert(!waiter->is_waiting);
+	Assert((line->head == NOBODY) == (line->tail == NOBODY));
 	waiter->is_waiting = true;
 	waiter->length = length;
 	waiter->latch = MyLatch;
@@ -114,6 +116,9 @@ admit_first(void)
 
 	if (id == NOBODY)
 		return NULL;
+	Assert(line->waiters[id].slot == NO_SLOT);
+
+	/* If its payload does not fit yet, smaller ones wait too, or they could starve it. */
 	line->waiters[id].slot = proposal_reserve_slot(line->waiters[id].length);
 	if (line->waiters[id].slot == NO_SLOT)
 		return NULL;
@@ -151,8 +156,12 @@ take_slot_or_wait(Size length)
 {
 	Waiter	   *own = &line->waiters[MyBackendId];
 
+	Assert(!is_enlisted);
 	is_enlisted = true;
 	SpinLockAcquire(&proposal_queue->mutex);
+
+	/* An earlier process with this backend ID has left nothing behind, however it ended. */
+	Assert(own->slot == NO_SLOT && !own->is_waiting);
 	if (line->head == NOBODY)
 		own->slot = proposal_reserve_slot(length);
 	if (own->slot == NO_SLOT)
@@ -195,6 +204,8 @@ wait_for_slot(void)
 		Min(quorum_commit_timeout_ms, LONGEST_WAIT_MS) : LONGEST_WAIT_MS;
 	int			slot;
 
+	/* The lock watcher must be able to abort this transaction. */
+	Assert(InterruptHoldoffCount == 0);
 	for (;;)
 	{
 		ResetLatch(MyLatch);
@@ -225,6 +236,7 @@ wait_queue_take_slot(Size length)
 void
 wait_queue_slot_is_used(void)
 {
+	Assert(is_enlisted && line->waiters[MyBackendId].slot != NO_SLOT);
 	line->waiters[MyBackendId].slot = NO_SLOT;
 	is_enlisted = false;
 }
@@ -239,6 +251,9 @@ wait_queue_leave(void)
 	is_enlisted = false;
 	own = &line->waiters[MyBackendId];
 	SpinLockAcquire(&proposal_queue->mutex);
+
+	/* Another process may have reserved a slot for this one since it last looked. */
+	Assert(own->slot == NO_SLOT || (!own->is_waiting && proposal_queue->slots[own->slot].state == PROPOSAL_FREE));
 	if (own->is_waiting)
 		remove_from_queue(MyBackendId);
 	if (own->slot != NO_SLOT)

@@ -45,6 +45,7 @@ await_index(uint64 index, int max_wait_ms)
 	int64		stalled_since = monotonic_us();
 	uint64		reached;
 
+	Assert(InterruptHoldoffCount == 0);
 	if (turn_applied_index() >= index)
 		return true;
 	read_round_await_index(index);
@@ -75,6 +76,7 @@ last_after_gap(Snapshot snapshot, uint64 applied_index)
 	bool		misses_one = false;
 	uint64		last = 0;
 
+	/* A gap takes two entries: one that the snapshot misses, and a later one that was granted. */
 	if (turn_highest_granted() <= applied_index + 1)
 		return 0;
 	count = turn_list_commits(applied_index, commits);
@@ -129,6 +131,8 @@ exact_snapshot_try(Snapshot (*take) (void), int max_wait_ms)
 
 		if (last == 0)
 			return snapshot;
+
+		/* That closes this gap, but the next snapshot may have a new one. */
 		if (!await_index(last, max_wait_ms))
 			return NULL;
 	}

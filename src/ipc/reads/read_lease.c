@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "port/atomics.h"
 
 #include "base/node/config.h"
@@ -42,6 +43,8 @@ const SharedArea read_lease_area = {
 void
 read_lease_publish(uint64 until_ms, uint64 index, uint64 held_until_ms)
 {
+	/* The worker also ends the lease when it exits, which may be before it has published its PID. */
+	Assert(until_ms == 0 || MyProcPid == QuorumShmem->consensus_pid);
 	pg_atomic_write_u64(&lease->held_until_ms, held_until_ms);
 	if (until_ms != 0)
 	{
@@ -61,6 +64,8 @@ read_lease_index(uint64 *index)
 		return false;
 	pg_read_barrier();
 	*index = pg_atomic_read_u64(&lease->index);
+
+	/* The clock comes last: this process may have been suspended since it read until_ms. */
 	return (uint64) monotonic_us() / 1000 < until_ms;
 }
 

@@ -4,8 +4,10 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "storage/spin.h"
 
+#include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/read_lease.h"
@@ -53,6 +55,12 @@ const SharedArea recent_index_area = {
 static void
 note_index(uint64 index, int64 valid_us)
 {
+	Assert(MyProcPid == QuorumShmem->consensus_pid);
+
+	/*
+	 * Overlapping rounds may finish out of order.  And an index that is not applied yet stays, or
+	 * under steady writes each would be replaced before it became usable.
+	 */
 	if (valid_us <= recent->next.valid_us || turn_applied_index() < recent->next.index)
 		return;
 	SpinLockAcquire(&recent->mutex);
@@ -64,6 +72,7 @@ note_index(uint64 index, int64 valid_us)
 void
 recent_index_begin_round(uint64 number)
 {
+	Assert(number > newest_round);
 	newest_round = number;
 	round_began_us[number % TIMED_ROUNDS] = monotonic_us();
 }

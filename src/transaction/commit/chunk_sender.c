@@ -88,6 +88,8 @@ static bool is_past_early = false;
 static void
 begin_group(void)
 {
+	/* What an earlier group still held would be lost to all sessions of this node. */
+	Assert(sender.group == 0 && sender.in_flight == 0 && !sender.is_early);
 	memset(&sender, 0, sizeof(sender));
 	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 		sender.ring[i].slot = NO_SLOT;
@@ -146,6 +148,8 @@ chosen_index_of(int slot, int64 took_us)
 		 took_us > (int64) quorum_commit_timeout_ms * 1000);
 	is_lost = outcome.lost || (outcome.incarnation != 0 && sender.incarnation != 0 &&
 							   outcome.incarnation != sender.incarnation);
+
+	/* The statement that happens to send early chunks must not fail for them.  COMMIT starts over. */
 	if (sender.is_early && (outcome.state == PROPOSAL_REJECTED || is_refused || is_lost))
 	{
 		sender.has_failed = true;
@@ -171,6 +175,9 @@ poll_chunk(RingEntry *place)
 
 	if (log_index == 0)
 		return;
+
+	/* This chunk was sent only after the last one of its ring entry was chosen. */
+	Assert(log_index > place->log_index);
 	place->log_index = log_index;
 	if (place->number == 0)
 		sender.first_index = log_index;
@@ -254,6 +261,9 @@ send_next(bool *at_end)
 	size = bulk_flow_take(sender.in_flight);
 	if (size == 0)
 		return false;
+
+	/* Count the place at once, so that cancel_group() gives it back after an error in fill(). */
+	Assert(sender.in_flight < CHUNKS_IN_FLIGHT);
 	sender.in_flight++;
 	*at_end = !fill(place, size);
 	if (*at_end)
@@ -282,7 +292,14 @@ name_chunks(WriteSetHeader *last)
 	last->piece_group = sender.group;
 	last->piece_count = sender.chunk_count;
 	for (uint32 i = 0; i < CHUNKS_IN_FLIGHT && i < sender.chunk_count; i++)
-		last->newest_pieces[i] = sender.ring[(sender.chunk_count - 1 - i) % CHUNKS_IN_FLIGHT].log_index;
+	{
+		const RingEntry *place = &sender.ring[(sender.chunk_count - 1 - i) % CHUNKS_IN_FLIGHT];
+
+		/* While a chunk is in flight, its ring entry has the index of an older one, unless it is the first. */
+		Assert(place->number == sender.chunk_count - 1 - i);
+		Assert(place->slot == NO_SLOT ? place->log_index != 0 : sender.chunk_count == 1);
+		last->newest_pieces[i] = place->log_index;
+	}
 }
 
 /* Returns when all chunks are chosen, or an early one has failed.  See chunks_send() for the argument. */
@@ -291,6 +308,7 @@ send_chunks(bool request_follows)
 {
 	bool		at_end = false;
 
+	Assert(InterruptHoldoffCount == 0);
 	initStringInfo(&sender.payload);
 	for (;;)
 	{
@@ -421,6 +439,7 @@ chunks_send_early(uint64 settled_bytes)
 	PG_END_TRY();
 	if (sender.has_failed)
 		cancel_group();
+	Assert(sender.in_flight == 0);	/* the session may be idle for long */
 }
 
 /* ---- COMMIT ---- */
@@ -431,6 +450,8 @@ chunks_send(WriteSetHeader *last, bool request_follows)
 	bool		may_continue = sender.is_early && !group_is_too_old();
 
 	end_early();
+
+	/* The early chunks count only if the final order of the changes begins with theirs. */
 	if (write_set_read_begin(may_continue))
 		send_note(CHUNK_COMMITTING, sender.first_index);
 	else
@@ -477,6 +498,7 @@ chunks_send_request(const char *payload, Size length)
 {
 	int64		sent_at = monotonic_us();
 
+	Assert(sender.group != 0 && sender.request_slot == NO_SLOT);
 	sender.request_slot = submit(payload, length);
 	while (chosen_index_of(sender.request_slot, monotonic_us() - sent_at) == 0)
 	{
@@ -492,7 +514,7 @@ chunks_send_request(const char *payload, Size length)
 pg_attribute_hot void
 chunks_committed(void)
 {
-	Assert(!sender.is_early);
+	Assert(!sender.is_early && sender.in_flight == 0);
 	sender.group = 0;
 	is_past_early = false;
 }

@@ -587,6 +587,8 @@ confirm_wait(WriteSetHeader *chunks)
 	bool		is_confirmed;
 
 	confirmation->chunks = chunks;
+
+	/* No request has been sent yet, so every answer comes after this index. */
 	confirmation->next_index = turn_chosen_index() + 1;
 	confirmation->began_us = monotonic_us();
 	confirmation->replica_due = confirmation->oldest_due = NO_DEADLINE;

@@ -143,6 +143,9 @@ write_set_encode(StringInfo payload, const WriteSetHeader *chunks)
 	uint32		change_count = 0;
 	uint64		base;
 
+	/* A chunk that was left in flight for a request has been awaited since. */
+	Assert(chunks == NULL || chunks->piece_count == 0 || chunks->newest_pieces[0] != 0);
+	Assert(chunks != NULL || !capture_makes_table());
 	capture_check_completeness();
 	writeset_begin(payload);
 	key_count = certified_keys_encode(payload, token_promise_highest_base(), &base);
@@ -167,6 +170,13 @@ write_set_vouch_for_locks(char *payload)
 
 	if (log_format_in_force() < LOG_FORMAT_CHUNKS)
 		return;
+
+	/*
+	 * The flag says that this node's locks keep the entry apart from its other entries.  An
+	 * abandoned one has lost its locks, but may still take effect.  That matters only if one of the
+	 * two locks a whole table.  This transaction waits only if it is that one; otherwise it goes on
+	 * without the flag.
+	 */
 	while (abandoned_commit_is_pending(!has_whole_table))
 		if (!wait_until(deadline, ABANDONED_POLL_MS, WAIT_TURN))
 			return;

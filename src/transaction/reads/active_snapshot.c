@@ -48,6 +48,10 @@ replace_active(Snapshot snapshot)
 	int			current = GetCurrentTransactionNestLevel();
 	int			level = current;
 
+	Assert(GetActiveSnapshot()->regd_count > 0);
+	Assert(current == 1 || current < inherited_capacity);
+
+	/* Each level that began with this snapshot active has inherited it, so an outer one pushed it. */
 	while (level > 1 && inherited[level] == GetActiveSnapshot())
 		level--;
 	PopActiveSnapshot();
@@ -62,6 +66,7 @@ renew_portal_snapshot(void)
 	/* Taken first, because that may raise an error; registered, or the pop would reset this backend's xmin. */
 	Snapshot	snapshot = RegisterSnapshot(exact_snapshot_take());
 
+	Assert(portal_snapshot_is_active());
 	for (int level = GetCurrentTransactionNestLevel(); level > 1; level--)
 		if (inherited[level] == GetActiveSnapshot())
 			inherited[level] = snapshot;
@@ -76,6 +81,7 @@ renew_call_snapshot(void)
 {
 	Snapshot	old = RegisterSnapshot(GetActiveSnapshot());
 
+	Assert(!IsolationUsesXactSnapshot());
 	if (portal_snapshot_is_active())
 		renew_portal_snapshot();
 	else
@@ -97,6 +103,8 @@ renew_query_snapshot(QueryDesc *query)
 	Snapshot	old = query->snapshot;
 	CommandId	command = old->curcid;
 
+	/* The executor keeps the snapshot that it was started with. */
+	Assert(query->estate == NULL && !IsolationUsesXactSnapshot());
 	if (portal_snapshot_is_active())
 		renew_portal_snapshot();
 	else if (ActiveSnapshotSet() && old == GetActiveSnapshot())

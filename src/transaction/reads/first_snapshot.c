@@ -147,8 +147,11 @@ take_new_snapshot(void)
 static bool
 replace_snapshot(int max_wait_ms)
 {
+	Assert(first_snapshot_is_open());
 	if (!only_the_managers_is_left())
 		return false;
+
+	/* A gap is no error yet: only a statement that reads a replicated table is refused for it. */
 	if (exact_snapshot_try(take_new_snapshot, max_wait_ms) == NULL)
 		transaction_with_gap = LOCAL_XID(MyProc);
 	if (IsolationIsSerializable())

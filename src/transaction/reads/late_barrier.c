@@ -14,6 +14,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/node/workers.h"
 #include "ipc/positions/position.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/exact_snapshot.h"
@@ -92,6 +93,9 @@ statement_wait_for_quorum(ReadExtent extent)
 {
 	uint64		index = read_index;
 
+	/* The apply worker would wait for itself, and so would a session that it cannot abort. */
+	Assert(!am_apply_worker);
+	Assert(InterruptHoldoffCount == 0);
 	found_no_quorum = !has_waited && !read_wait_is_skipped(&index) && !read_wait_for_quorum(extent, &index);
 	if (found_no_quorum)
 		return false;
@@ -108,6 +112,8 @@ require_read_index(Snapshot snapshot)
 {
 	uint64		position;
 
+	/* Otherwise read_index would be an earlier statement's. */
+	Assert(has_waited);
 	if (!position_is_current(snapshot, read_index, &position))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -135,6 +141,7 @@ transaction_is_covered(void)
 void
 transaction_check_snapshot(Snapshot snapshot)
 {
+	Assert(IsolationUsesXactSnapshot());
 	if (transaction_is_covered())
 		return;
 	if (!has_waited)
@@ -175,6 +182,7 @@ late_barrier_call(void)
 void
 late_barrier_inform_workers(const QueryDesc *query)
 {
+	Assert(MyProc - ProcGlobal->allProcs < MaxBackends);
 	covered_leaders[MyProc - ProcGlobal->allProcs] =
 		IsolationUsesXactSnapshot() ? transaction_is_covered() : snapshot_is_covered(query->snapshot);
 }
@@ -182,6 +190,7 @@ late_barrier_inform_workers(const QueryDesc *query)
 static void
 renew_after_wait(QueryDesc *query)
 {
+	Assert(has_waited);
 	if (!exact_snapshot_is_newest(query->snapshot))
 		renew_query_snapshot(query);
 	snapshot_mark_covered(query->snapshot);

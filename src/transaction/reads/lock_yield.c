@@ -78,6 +78,8 @@ release_relations(void)
 	LockData   *locks = GetLockStatusData();
 	ResourceOwner saved = CurrentResourceOwner;
 
+	/* The executor has opened no table yet, and no savepoint owns a lock. */
+	Assert(waiting_query->estate == NULL && !IsSubTransaction());
 	CurrentResourceOwner = CurTransactionResourceOwner; /* the owner during parse analysis */
 	for (int i = 0; i < locks->nelements; i++)
 		if (locks->locks[i].pid == MyProcPid && locks->locks[i].locktag.locktag_type == LOCKTAG_RELATION)

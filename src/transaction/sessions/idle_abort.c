@@ -290,6 +290,8 @@ idle_abort_cancelled(void)
 pg_attribute_hot void
 idle_abort_start(QueryCall *call)
 {
+	/* Invariant 3: the server starts no query in an aborted block. */
+	Assert(!block_is_lost);
 	if (substitute_is_open())
 		ereport(ERROR, put_error());
 	query_goes_on(call);

@@ -386,6 +386,7 @@ leave_session(int code, Datum argument)
 static void
 enter_session(void)
 {
+	Assert(session == NULL);
 	wait_for_election();
 	awaits_tag = false;
 	session = &LeaderTermShmem->sessions[MyBackendId];
@@ -637,6 +638,9 @@ writer_begin_precommit(uint64 *base)
 	pg_memory_barrier();
 	if (!writes_rows || log_format_in_force() < LOG_FORMAT_ONE_WRITER)
 		return false;
+
+	/* writer_check() has made sure that transaction_term is not an earlier transaction's. */
+	Assert(seen_transaction == LOCAL_XID(MyProc) || is_own_worker());
 	if (!is_single_primary())
 		return true;
 	if (session != NULL)

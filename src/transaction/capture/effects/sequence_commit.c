@@ -153,6 +153,8 @@ own_sequences(const List *locked, int calls, bool has_entry)
 		UsedSequence *used = make_used(relid, (calls & SEQUENCE_CALL_SETVAL) != 0 ||
 									   sequence_is_altered_here(relid));
 
+		/* The log locks are taken in this order, so two commits cannot deadlock on them. */
+		Assert(sequences == NIL || ((UsedSequence *) llast(sequences))->relid < relid);
 		used->is_carried = list_member_oid(carried, relid);
 		sequences = lappend(sequences, used);
 	}
@@ -466,6 +468,7 @@ sequence_commit_prepare(void)
 	List	   *locked;
 	List	   *sequences;
 
+	Assert(reserving == NIL && hidden_token == NULL);
 	if (!may_have_used_sequences(calls) || !in_quorum_database())
 		return;
 	has_entry = !capture_is_empty() || lock_guard_exists();

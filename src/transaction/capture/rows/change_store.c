@@ -200,6 +200,10 @@ change_store_end_change(uint32 places_before, bool joins)
 		run = add_run(places_before);
 		run->is_closed = !joins;
 	}
+
+	/* Invariant 1: what a failed change left in the stream was discarded with its savepoint. */
+	Assert(run->offset + run->length == (store.file != NULL ? store.file_length : (uint64) store.change_begin));
+	Assert(run->offset == (run == store.runs ? 0 : run[-1].offset + run[-1].length));
 	run->length += sizeof(uint32) + length;
 	store.change_count++;
 	if (store.file != NULL)
@@ -221,6 +225,10 @@ change_store_place(void)
 void
 change_store_go_back(const ChangePlace *place)
 {
+	/* change_store_place() closed the last run, so whole runs are discarded. */
+	Assert(place->run_count <= store.run_count);
+	Assert(place->run_count == 0 ||
+		   store.runs[place->run_count - 1].offset + store.runs[place->run_count - 1].length == place->length);
 	store.run_count = place->run_count;
 	store.change_count = place->change_count;
 	if (store.file == NULL)
@@ -243,6 +251,7 @@ change_store_run_count(void)
 ChangeRun *
 change_store_run(uint32 number)
 {
+	Assert(number < store.run_count);
 	return &store.runs[number];
 }
 
@@ -264,6 +273,7 @@ change_store_put_all(StringInfo payload, const uint32 *order)
 		const char *change = store.data.data + run->offset;
 		const char *end = change + run->length;
 
+		Assert(run->offset + run->length <= (uint64) store.data.len);
 		while (change < end)
 		{
 			uint32		length;
