@@ -287,7 +287,8 @@ restart_workers(void)
 {
 	restart_worker(&QuorumShmem->consensus_pid);
 	restart_worker(&QuorumShmem->apply_pid);
-	turn_forget();
+	while (!turn_forget())
+		wait_for_change(STATUS_INTERVAL_MS, CALL_AGAIN);
 	conflicts_forget();
 }
 
@@ -401,7 +402,9 @@ leave(bool force, bool to_rejoin)
 	}
 	else if (record != NULL)
 		write_record(record);
-	if (had_journal || identity.node_id != 0)
+
+	/* An earlier call may have been canceled after the consensus worker had dropped the identity. */
+	if (had_journal || identity.node_id != 0 || turn_is_initialised())
 		restart_workers();
 
 	/* Clients that found the primary here must not go on to write to the ordinary tables. */

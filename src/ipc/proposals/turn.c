@@ -404,10 +404,16 @@ turn_replace_applied(uint64 applied_index)
 	set_applied(applied_index, true);
 }
 
-void
+bool
 turn_forget(void)
 {
 	SpinLockAcquire(&proposal_queue->mutex);
+	for (int i = 0; i < proposal_queue->slots_used; i++)
+		if (waiting_index[i] != 0)
+		{
+			SpinLockRelease(&proposal_queue->mutex);
+			return false;
+		}
 	proposal_queue->turn_initialised = false;
 	proposal_queue->applied_index = proposal_queue->open_index = 0;
 	proposal_queue->highest_granted = proposal_queue->highest_committed = proposal_queue->failed_index = proposal_queue->told_index = 0;
@@ -415,7 +421,9 @@ turn_forget(void)
 	proposal_queue->recorded_index = 0;
 	proposal_queue->record_is_wanted = false;
 	proposal_queue->position_valid = false;
+	memset(proposal_queue->given_up, 0, sizeof(proposal_queue->given_up));
 	SpinLockRelease(&proposal_queue->mutex);
+	return true;
 }
 
 /* An entry that takes no effect does not move the position row, and the log that tells so may be trimmed: the log state knows. */

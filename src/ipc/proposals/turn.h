@@ -86,8 +86,11 @@ extern void turn_replace_applied(uint64 applied_index);
  */
 extern uint64 turn_index_of_position(uint64 position_index);
 
-/* Resets the state after the node has left its cluster.  No worker may be running. */
-extern void turn_forget(void);
+/*
+ * Resets the state after the node has left its cluster.  No worker may be running.  Returns false, and
+ * does nothing, while a backend still owns an index of the old log.
+ */
+extern bool turn_forget(void);
 extern bool turn_is_initialised(void);
 
 /*
