@@ -33,6 +33,7 @@
 #include "utils/syscache.h"
 
 #include "base/util/attempt.h"
+#include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/definitions/defined_table.h"
@@ -142,10 +143,7 @@ first_difference(const char *expected, const char *found)
 static char *
 query_text(const char *sql, Oid relid)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(relid);
-	SqlResult	result = sql_execute(sql, (SqlOptions) {.row_limit = 1,
-														.parameters = {1, &type, &value}});
+	SqlResult	result = sql_execute(sql, (SqlOptions) {.row_limit = 1, .parameters = {OID_PARAMETER(relid)}});
 	char	   *text = sql_text(&result, 0, 0);
 
 	if (text == NULL)

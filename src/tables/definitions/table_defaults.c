@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/dependency.h"
 #include "storage/lmgr.h"
 
 #include "base/node/workers.h"
@@ -18,6 +19,7 @@
 #include "base/util/owner_privileges.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
+#include "log/sequences/sequence_place.h"
 #include "tables/definitions/table_defaults.h"
 
 const char	table_defaults_query[] = "SELECT coalesce(jsonb_agg(c), '[]') FROM (" COLUMN_DEFAULTS("$1") ") AS c";
@@ -36,18 +38,21 @@ static const char changes_query[] =
 
 	/*
 	 * A sequence that is beyond the narrower type keeps its own, and quorum.verify_schema() reports that.  A trial
-	 * ($3 is false) skips this: its lock on the sequence would outlast the rollback, and block apply.
+	 * ($3 has no positions) skips this: its lock on the sequence would outlast the rollback, and block apply.
 	 */
-	" UNION ALL SELECT 2, format('ALTER SEQUENCE %s AS %s %s', own, there.type, there.options)"
-	"  WHERE CASE WHEN $3 AND here.type <> there.type THEN coalesce(pg_sequence_last_value(here.sequence::regclass),"
-	"  there.minimum) BETWEEN there.minimum AND there.maximum END"
+	" UNION ALL SELECT 2, format('ALTER SEQUENCE %s AS %s %s', own, there.type, there.options) WHERE here.type <> there.type"
+	"  AND ($3::jsonb ->> here.sequence::regclass::oid::text)::int8 BETWEEN there.minimum AND there.maximum"
 	" UNION ALL SELECT 3, alter_column || 'DROP DEFAULT' WHERE here.form <> there.form AND here.value IS NOT NULL"
 	" UNION ALL SELECT 4, format('UPDATE pg_attribute SET attidentity = %L WHERE attrelid = %s AND attname = %L;"
 	" UPDATE pg_depend SET deptype = %L WHERE classid = ''pg_class''::regclass AND objid = %L::regclass"
 	" AND refobjid = %2$s AND refobjsubid > 0', there.identity, $1, name,"
 	"  CASE there.identity WHEN '' THEN 'a' ELSE 'i' END, own) WHERE here.identity <> there.identity"
-	" UNION ALL SELECT 5, alter_column || 'SET DEFAULT ' || replace(there.value,"
-	"  format('nextval(%L', there.sequence), format('nextval(%L', own))"
+
+	/* The sequence gets its local name.  Only a whole constant is replaced, never a part of a quoted name or string. */
+	" UNION ALL SELECT 5, alter_column || 'SET DEFAULT ' || (SELECT string_agg(CASE token[1]"
+	"  WHEN format('%L::regclass', there.sequence) THEN format('%L::regclass', own) ELSE token[1] END, '' ORDER BY place)"
+	"  FROM regexp_matches(there.value, '(?:''[^'']*'')+(?:::regclass)?|\"[^\"]*\"|[^''\"]+', 'g')"
+	"  WITH ORDINALITY AS tokens (token, place))"
 	"  WHERE here.form <> there.form AND there.value IS NOT NULL"
 	") AS changes (rank, statement)";
 
@@ -57,11 +62,25 @@ run_statements(void *sql)
 	run_sql(sql);
 }
 
+/* A JSON object by OID.  pg_sequence_last_value() would not show where an unused sequence is to start. */
+static Datum
+sequence_positions(Oid relid)
+{
+	char	   *pairs = "";
+	SequenceState state;
+	ListCell   *cell;
+
+	foreach(cell, am_apply_worker ? getOwnedSequences(relid) : NIL)
+		if (sequence_state_read(lfirst_oid(cell), &state))
+			pairs = psprintf("%s%s\"%u\": " INT64_FORMAT, pairs, pairs[0] ? "," : "", lfirst_oid(cell), state.place.value);
+	return CStringGetTextDatum(psprintf("{%s}", pairs));
+}
+
 void
 table_defaults_take(Oid relid, const char *wanted, Oid role)
 {
-	Datum		values[] = {ObjectIdGetDatum(relid), CStringGetTextDatum(wanted), BoolGetDatum(am_apply_worker)};
-	Oid			types[] = {OIDOID, TEXTOID, BOOLOID};
+	Datum		values[] = {ObjectIdGetDatum(relid), CStringGetTextDatum(wanted), sequence_positions(relid)};
+	Oid			types[] = {OIDOID, TEXTOID, TEXTOID};
 	SqlResult	changes = sql_execute(changes_query, (SqlOptions) {.parameters = {lengthof(types), types, values}});
 
 	if (sql_text(&changes, 0, 0) == NULL)

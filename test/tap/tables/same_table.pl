@@ -96,6 +96,26 @@ like(differences(), qr/public\.marked\|narrower sequence of narrower\|\|integer/
 is($origin->sqlstate('ALTER TABLE marked ALTER narrower TYPE bigint'), '', 'which prevents no migration');
 $_->sql('ALTER SEQUENCE marked_narrower_seq AS bigint') foreach $other, $away;
 
+# A quoted name may look like a call of the sequence.
+my $function = q{"nextval('public.ticket_id_seq'"()};
+$_->sql("CREATE FUNCTION $function RETURNS int RETURN 0") foreach $cluster->nodes;
+$_->sql('CREATE TABLE ticket (id serial PRIMARY KEY)') foreach $origin, $other;
+$origin->sql("ALTER TABLE ticket ALTER id SET DEFAULT $function + nextval('ticket_id_seq')");
+$other->sql('ALTER SEQUENCE ticket_id_seq RENAME TO "Numbers"');
+is($origin->sqlstate(q{SELECT quorum.replicate('ticket')}), '', 'a copy takes a default with such a name');
+$cluster->wait_applied;
+is($other->sql(q{SELECT column_default FROM information_schema.columns WHERE table_name = 'ticket'}),
+	qq{($function + nextval('"Numbers"'::regclass))}, 'only the sequence gets its local name');
+
+$origin->sql('CREATE TABLE ranged (id serial PRIMARY KEY); ALTER TABLE ranged ALTER id TYPE bigint');
+$other->sql('CREATE TABLE ranged (id bigserial PRIMARY KEY); ALTER SEQUENCE ranged_id_seq RESTART 3000000000');
+$origin->replicate('ranged');
+$cluster->wait_applied;
+is($other->sql(q{SELECT seqtypid::regtype FROM pg_sequence WHERE seqrelid = 'ranged_id_seq'::regclass}), 'bigint',
+	'an unused sequence beyond the narrower type keeps its own');
+is($other->sqlstate('INSERT INTO ranged VALUES (DEFAULT), (DEFAULT)'), '', 'and is not exhausted');
+$origin->sql('DROP TABLE ticket, ranged CASCADE');
+
 # ---- the schema
 $origin->sql('CREATE SCHEMA shared AUTHORIZATION app; CREATE TABLE shared.flag (id int PRIMARY KEY); ALTER TABLE shared.flag OWNER TO app');
 $away->sql('CREATE SCHEMA shared');
