@@ -296,7 +296,8 @@ CREATE TABLE quorum.removed_key
 	horizon         xid NOT NULL,
 	failures        int NOT NULL,
 	old_key         text[],
-	new_key         text[]
+	new_key         text[],
+	running         xid[] NOT NULL
 );
 CREATE INDEX removed_key_old_key_idx ON quorum.removed_key USING hash (old_key);
 REVOKE ALL ON quorum.removed_key FROM PUBLIC;
@@ -305,10 +306,11 @@ COMMENT ON TABLE quorum.removed_key IS
 COMMENT ON COLUMN quorum.removed_key.lsn IS 'the order of the changes';
 COMMENT ON COLUMN quorum.removed_key.relation IS 'the referencing table';
 COMMENT ON COLUMN quorum.removed_key.constraint_name IS 'its foreign key';
-COMMENT ON COLUMN quorum.removed_key.horizon IS 'all older transactions had ended before the change';
+COMMENT ON COLUMN quorum.removed_key.horizon IS 'older transactions had ended before the change, unless running';
 COMMENT ON COLUMN quorum.removed_key.failures IS 'how often the action has failed';
 COMMENT ON COLUMN quorum.removed_key.old_key IS 'NULL: the table is only to be searched for orphans';
 COMMENT ON COLUMN quorum.removed_key.new_key IS 'NULL: the row was deleted';
+COMMENT ON COLUMN quorum.removed_key.running IS 'the transactions and subtransactions in progress at the change';
 
 /*
  * Lets quorum.receive() skip delayed messages in the index.  The rebuild blocks apply, which aborts this

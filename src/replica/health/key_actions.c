@@ -73,6 +73,7 @@ typedef struct Note
 	int			failures;
 	const char *old_key;
 	const char *new_key;
+	const char *running;
 
 	/* Its foreign key. */
 	Relation	marked;
@@ -156,7 +157,8 @@ run_on_key(Oid relid, TupleTableSlot *key, TupleTableSlot *new_key)
 	Oid			types[2 * INDEX_MAX_KEYS];
 	Datum		values[2 * INDEX_MAX_KEYS];
 	SqlOptions	options = {new_key != NULL ? SQL_FIRES_TRIGGERS : 0, .parameters = {0, types, values}};
-	const AttrNumber *columns = new_key != NULL ? note.from : note.to;
+	const AttrNumber *columns = relid == note.relid ? note.from : note.to;
+	const Oid  *operators = relid == note.relid ? note.from_operators : note.to_operators;
 	StringInfoData query;
 
 	initStringInfo(&query);
@@ -173,12 +175,14 @@ run_on_key(Oid relid, TupleTableSlot *key, TupleTableSlot *new_key)
 		if (OidIsValid(column->attcollation))
 			value = psprintf("(%s COLLATE %s)", value, generate_collation_name(column->attcollation));
 		appendStringInfoString(&query, i == 0 ? " WHERE " : " AND ");
-		generate_operator_clause(&query, value, column->atttypid, (new_key != NULL ? note.from_operators : note.to_operators)[i],
+		generate_operator_clause(&query, value, column->atttypid, operators[i],
 								 quote_identifier(get_attname(relid, columns[i], false)), get_atttype(relid, columns[i]));
 	}
+
+	/* The ages are compared unsigned, because that of a long frozen row can be negative. */
 	if (new_key != NULL)
-		appendStringInfo(&query, " AND pg_catalog.int4gt(pg_catalog.age(xmin), pg_catalog.age('%s'::pg_catalog.xid))",
-						 note.horizon);
+		appendStringInfo(&query, " AND pg_catalog.oidgt(pg_catalog.age(xmin), pg_catalog.age('%s'::pg_catalog.xid))"
+						 " AND NOT xmin OPERATOR(pg_catalog.=) ANY ('%s'::pg_catalog.xid[])", note.horizon, note.running);
 	return sql_execute(query.data, options).processed;
 }
 
@@ -208,6 +212,25 @@ find_trigger(bool for_update)
 	elog(ERROR, "foreign key %u has no trigger for its action", note.constraint);
 }
 
+/*
+ * ON UPDATE CASCADE, when another row has the old key.  A row that was written since the change may be
+ * a new reference to that row, or an old reference whose other columns were updated.
+ */
+static void
+move_older_references(TupleTableSlot *old_row, TupleTableSlot *new_row)
+{
+	uint64		left;
+
+	(void) run_on_key(note.relid, old_row, new_row);
+	if ((left = run_on_key(note.relid, old_row, NULL)) > 0)
+		ereport(WARNING,
+				(errmsg("foreign key \"%s\" may reference the wrong row", note.name),
+				 errdetail("Another node changed key %s to %s, and the old key is in use again. Rows of %s that were "
+						   "written since then keep the old key: " UINT64_FORMAT ".",
+						   note.old_key, note.new_key, qualified_name_of(note.relid), left),
+				 errhint("Check which row they are meant to reference.")));
+}
+
 /* new_row is NULL for a deletion.  is_reused: another row has the old key now. */
 static void
 run_action(TupleTableSlot *old_row, TupleTableSlot *new_row, bool is_reused)
@@ -229,7 +252,7 @@ run_action(TupleTableSlot *old_row, TupleTableSlot *new_row, bool is_reused)
 	set_local("search_path", "\"$user\", public");
 	set_local("row_security", "on");
 	if (is_reused)
-		(void) run_on_key(note.relid, old_row, new_row);
+		move_older_references(old_row, new_row);
 	else
 	{
 		fmgr_info(data.tg_trigger->tgfoid, &function);
@@ -413,7 +436,7 @@ read_next_note(void)
 	worker_commit_transaction();
 	MemoryContextSwitchTo(context);
 	note = (Note) {sql_text(&row, 0, 0), (Oid) sql_number(&row, 0, 1), sql_text(&row, 0, 2), sql_text(&row, 0, 3),
-	(int) sql_number(&row, 0, 4), sql_text(&row, 0, 5), sql_text(&row, 0, 6)};
+	(int) sql_number(&row, 0, 4), sql_text(&row, 0, 5), sql_text(&row, 0, 6), sql_text(&row, 0, 7)};
 	return row.row_count > 0;
 }
 

@@ -17,13 +17,14 @@
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
+#include "storage/procarray.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
 #include "utils/rel.h"
-#include "utils/snapmgr.h"
+#include "utils/snapshot.h"
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
@@ -65,6 +66,26 @@ key_of(TupleTableSlot *row, int count, const AttrNumber *columns)
 	return makeArrayResult(key, CurrentMemoryContext);
 }
 
+/*
+ * Returns the transactions in progress as an xid[].  Others below *horizon have ended.
+ *
+ * A transaction that references a key locks its row, so it ends before apply changes the key.  One that
+ * references a later row with that key commits after apply.  So this snapshot tells the two apart.
+ */
+static Datum
+running_transactions(TransactionId *horizon)
+{
+	static SnapshotData now = {SNAPSHOT_MVCC};
+	ArrayBuildState *xids = initArrayResult(XIDOID, CurrentMemoryContext, false);
+
+	(void) GetSnapshotData(&now);
+	*horizon = now.suboverflowed ? now.xmin : now.xmax;
+	for (uint32 i = 0; !now.suboverflowed && i < now.xcnt + now.subxcnt; i++)
+		(void) accumArrayResult(xids, TransactionIdGetDatum(i < now.xcnt ? now.xip[i] : now.subxip[i - now.xcnt]),
+								false, XIDOID, CurrentMemoryContext);
+	return makeArrayResult(xids, CurrentMemoryContext);
+}
+
 static void
 note_key(HeapTuple constraint, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
@@ -74,6 +95,8 @@ note_key(HeapTuple constraint, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	int			count;
 	Datum		old_key;
 	Datum		new_key;
+	Datum		running;
+	TransactionId horizon;
 	Relation	notes;
 
 	DeconstructFkConstraintRow(constraint, &count, from, to, NULL, NULL, NULL, NULL, NULL);
@@ -91,13 +114,14 @@ note_key(HeapTuple constraint, TupleTableSlot *old_row, TupleTableSlot *new_row)
 	 */
 	if (apply_noted_origin() == shmem_node_id())
 		old_row = new_row = NULL;
+	running = running_transactions(&horizon);
 
 	/* The end of this process's last WAL record is unique, and orders the changes of each key. */
 	notes = table_open(removed_keys_table(), RowExclusiveLock);
 	CatalogTupleInsert(notes, heap_form_tuple(RelationGetDescr(notes), (Datum[]) {
 		LSNGetDatum(XactLastRecEnd), ObjectIdGetDatum(key->conrelid), NameGetDatum(&key->conname),
-		TransactionIdGetDatum(RecentXmin), Int32GetDatum(0), old_key, new_key
-	}, (bool[]) {false, false, false, false, false, old_row == NULL, new_row == NULL}));
+		TransactionIdGetDatum(horizon), Int32GetDatum(0), old_key, new_key, running
+	}, (bool[]) {false, false, false, false, false, old_row == NULL, new_row == NULL, false}));
 	table_close(notes, NoLock);
 }
 

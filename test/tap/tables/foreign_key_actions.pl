@@ -84,6 +84,23 @@ is(owners(6, 7), '7 6', 'and keys that are exchanged');
 is(owners(8), 108, 'and a key that was inserted again and then changed');
 is($node->sql('SELECT DISTINCT * FROM audit'), 'app|42501', 'a deferred trigger runs as the owner, and cannot change its role');
 
+# An open transaction holds back the oldest running ID, and delays the action.  Its subtransaction references the new row.
+$node->sql(q{CREATE TABLE post (id int, author int REFERENCES users ON UPDATE CASCADE); INSERT INTO post VALUES (1, 14)});
+my $open = WaitingSession->new($node);
+$open->run('BEGIN; SELECT FROM post FOR UPDATE; SAVEPOINT s; INSERT INTO post VALUES (2, NULL)');
+$node->sql('INSERT INTO post VALUES (3, 14), (5, 14)');
+$origin->sql('UPDATE users SET id = 114 WHERE id = 14; INSERT INTO users (id) VALUES (14)');
+$cluster->wait_applied;
+$node->sql('UPDATE post SET id = 6 WHERE id = 5');
+$open->run('INSERT INTO post VALUES (4, 14); COMMIT');
+$open->finish;
+settle();
+is($node->sql('SELECT id, author FROM post WHERE id < 5 ORDER BY id'), "1|114\n2|\n3|114\n4|14",
+	'references follow their row exactly if they were committed before its key changed');
+like(slurp_file($node->logfile), qr/WARNING: .*"post_author_fkey" may reference the wrong row.*\n.*\{14\} to \{114\}.* public\.post /,
+	'one that was updated since then cannot be told from a new one, and draws a warning');
+$node->sql('DROP TABLE post');
+
 # ---- waits and crashes
 
 $node->sql(q{BEGIN; SELECT FROM feed WHERE id = 9 FOR UPDATE; PREPARE TRANSACTION 'hold'});
