@@ -30,6 +30,7 @@
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "ipc/status/config_digest.h"
+#include "schema/common/ddl_secrets.h"
 #include "transaction/remote/node_check.h"
 
 #define PEER_ROLE "quorum_link"
@@ -44,20 +45,11 @@ PG_FUNCTION_INFO_V1(quorum_join);
 
 /* ---- common to both ---- */
 
-static void
-hide_statement(void *argument)
-{
-	errhidestmt(true);
-	errhidecontext(true);		/* it quotes the statement of a calling function */
-}
-
 /* The statement's text may contain the password, so it is kept from the log and pg_stat_activity. */
 static Datum
 run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const char *name)
 {
-	ErrorContextCallback hiding = {.previous = error_context_stack, .callback = hide_statement};
-
-	error_context_stack = &hiding;
+	secrets_hide_statement();
 	pgstat_report_activity(STATE_RUNNING, psprintf("SELECT %s(...)", name));
 	if (!superuser())
 		ereport(ERROR,
@@ -70,7 +62,6 @@ run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const c
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 					 errmsg("the arguments of %s() must not be null", name)));
 	function(fcinfo);
-	error_context_stack = hiding.previous;
 	PG_RETURN_VOID();
 }
 
@@ -178,9 +169,17 @@ wants_vote(const MemberState *learner)
 		peer_query(peer, "SELECT WHERE pg_catalog.current_setting('" WANTS_VOTE "', true) = 'on'", 0, NULL)->row_count > 0;
 }
 
-/* Two voters tolerate no failure, so the first node that joins remains a learner until there is a second. */
+/* The number in synchronous_standby_names.  A plain list means one standby, which any majority replaces. */
+static const char standbys_query[] =
+	"SELECT coalesce(pg_catalog.substring(pg_catalog.current_setting('synchronous_standby_names'),"
+	" '(?i)^[[:space:]]*(?:any|first)?[[:space:]]*([0-9]+)[[:space:]]*[(]'), '0')";
+
+/*
+ * Two voters tolerate no failure, so the first node that joins remains a learner until there is a second.
+ * And only a sole voter's commits wait for synchronous standbys, so a majority must be as many copies.
+ */
 static void
-become_voter(const char *node_name)
+become_voter(const char *node_name, int standbys)
 {
 	NodeStatus *status = palloc(sizeof(NodeStatus));
 	Datum		names[QUORUM_MAX_MEMBERS] = {CStringGetTextDatum(node_name)};
@@ -195,6 +194,14 @@ become_voter(const char *node_name)
 		ereport(NOTICE,
 				(errmsg("node \"%s\" will vote when a third node has joined", node_name),
 				 errdetail("Two voters would tolerate no failure.")));
+		return;
+	}
+	if (status->voter_count == 1 && (1 + count) / 2 + 1 <= standbys)
+	{
+		ereport(NOTICE,
+				(errmsg("node \"%s\" will vote when more nodes have joined", node_name),
+				 errdetail("Commits now wait for %d synchronous standbys. A majority of %d voters would be fewer copies.",
+						   standbys, 1 + count)));
 		return;
 	}
 	set_voters(names, count, true);
@@ -228,14 +235,14 @@ join(FunctionCallInfo fcinfo)
 	/* Again, because another node may have joined at the same time. */
 	member = connect_to_leader(via);
 	join_check_links(member, node_name, conninfo, LINKS_WITH_PASSWORDS);
-	peer_close(member);
 
 	/* ALTER SYSTEM knows a custom setting only once this process has a value for it. */
 	SetConfigOption(WANTS_VOTE, "off", PGC_SUSET, PGC_S_FILE);
 	setting_store(WANTS_VOTE, PG_GETARG_BOOL(4) ? "on" : "off");
 	settings_reload();
 	if (PG_GETARG_BOOL(4))
-		become_voter(node_name);
+		become_voter(node_name, atoi(peer_query(member, standbys_query, 0, NULL)->rows[0][0]));
+	peer_close(member);
 }
 
 Datum

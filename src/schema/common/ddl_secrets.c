@@ -15,6 +15,7 @@
 
 #include <ctype.h>
 
+#include "access/xact.h"
 #include "nodes/parsenodes.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
@@ -132,6 +133,14 @@ ddl_guard_secrets(Node *statement, void (*action) (void *argument), void *argume
 
 /* ---- statements of clients ---- */
 
+static TimestampTz hidden_statement = -1;	/* its start */
+
+void
+secrets_hide_statement(void)
+{
+	hidden_statement = GetCurrentStatementStartTimestamp();
+}
+
 /* The text after the first occurrence of the keyword, or NULL. */
 static const char *
 after_keyword(const char *text, const char *keyword)
@@ -173,8 +182,14 @@ may_hold_secret(const char *text)
 void
 secrets_word_message(ErrorData *error)
 {
+	bool		is_hidden = hidden_statement == GetCurrentStatementStartTimestamp();
+
+	/* log_min_duration_statement and auto_explain put the statement into the message itself. */
+	if (is_hidden && error->message_id != NULL && strncmp(error->message_id, "duration: ", strlen("duration: ")) == 0)
+		error->output_to_server = false;
+
 	/* A function may have got the secret as an argument, so a context also hides the statement. */
-	if (may_hold_secret(error->context))
+	if (is_hidden || may_hold_secret(error->context))
 		error->hide_ctx = error->hide_stmt = true;
 	else if (!error->hide_stmt && may_hold_secret(debug_query_string))
 		error->hide_stmt = true;

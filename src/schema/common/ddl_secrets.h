@@ -18,4 +18,10 @@ extern char *ddl_text_without_secrets(const char *text, const List *statements);
 /* Calls the action, which runs the statement.  An error that it raises quotes no secret of it. */
 extern void ddl_guard_secrets(Node *statement, void (*action) (void *argument), void *argument);
 
+/*
+ * From now until the client's next message, the server log gets no statement text, context or duration.
+ * log_statement has written its line before any function runs.
+ */
+extern void secrets_hide_statement(void);
+
 #endif							/* QUORUM_DDL_SECRETS_H */
