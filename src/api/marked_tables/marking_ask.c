@@ -2,8 +2,9 @@
  * marking_ask.c
  *	  Asks the other nodes about the tables that are to be marked, and reports their answers.
  *
- * Process: the client backend that marks the tables, which it has locked.  All nodes are asked about
- * all tables before an error is raised, so that the user can fix everything at once.
+ * Process: the client backend that marks the tables, which it has locked.  So each question goes to
+ * all nodes at once.  They are asked about all tables before an error is raised, so that the user can
+ * fix everything in one go.
  *
  * Locks: those of marking_answer.c, on the other nodes.
  */
@@ -31,7 +32,7 @@
 /* What one node has said about one table. */
 typedef struct Answer
 {
-	const ReachedNode *node;
+	PeerCall   *node;
 	const NewTable *table;
 	Oid			relid;
 	char	  **columns;		/* by AnswerColumn */
@@ -121,7 +122,7 @@ compare_references(const Answer *answer)
 							 OID_PARAMETER(answer->relid)) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot accept table \"%s\"", answer->node->name, answer->table->table_name),
+				 errmsg("node \"%s\" cannot accept table \"%s\"", answer->node->member->node_name, answer->table->table_name),
 				 errdetail("That node cannot check whether the rows of %s would reference other rows than before.",
 						   answer->columns[ANSWER_REFERENCING]),
 				 errhint("Upgrade that node to pg_quorum 1.5, or make the rows equal.")));
@@ -129,14 +130,9 @@ compare_references(const Answer *answer)
 }
 
 static List *
-ask_node(const ReachedNode *node, const char *request, const Marking *marking, const List *relids)
+read_answers(PeerCall *node, const Marking *marking, const List *relids)
 {
-	const char *parameters[] = {psprintf("%u", shmem_node_id()), psprintf("%d", LockTimeout), request};
-	PeerResult *result = peer_query_patiently(node->peer,
-											  "SELECT refusal, has_copy, row_count, encode(buckets, 'hex'),"
-											  " encode(sequences, 'hex'), referencing, access"
-											  " FROM quorum.check_marking($1, $2, decode($3, 'hex'))",
-											  lengthof(parameters), parameters);
+	const PeerResult *result = node->answer;
 	List	   *answers = NIL;
 
 	for (int i = 0; i < list_length(relids); i++)
@@ -148,7 +144,7 @@ ask_node(const ReachedNode *node, const char *request, const Marking *marking, c
 			(row[ANSWER_REFUSAL] == NULL && row[ANSWER_ACCESS] == NULL))
 			ereport(ERROR,
 					(errcode(ERRCODE_PROTOCOL_VIOLATION),
-					 errmsg("node \"%s\" has not answered for all tables", node->name)));
+					 errmsg("node \"%s\" has not answered for all tables", node->member->node_name)));
 		*answer = (Answer) {node, list_nth(marking->tables, i), list_nth_oid(relids, i), row};
 		if (marking->overwrite && row[ANSWER_BUCKETS] != NULL && row[ANSWER_REFERENCING] != NULL)
 			answer->references = compare_references(answer);
@@ -249,7 +245,7 @@ report_refusals(const List *answers, const Marking *marking)
 		if (reason == NULL)
 			continue;
 		appendStringInfo(&detail, "%sTable \"%s\" on node \"%s\": %s", first != NULL ? "\n" : "",
-						 answer->table->table_name, answer->node->name, reason);
+						 answer->table->table_name, answer->node->member->node_name, reason);
 		if (missing != NULL)
 			appendStringInfo(&detail, " That node lacks %s.", missing);
 		lacks_objects |= missing != NULL;
@@ -258,8 +254,8 @@ report_refusals(const List *answers, const Marking *marking)
 	if (first != NULL && marking->resumes)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 refused != NULL ? errmsg("node \"%s\" is not upgraded yet, or not like this node", refused->node->name) :
-				 errmsg("the rows of table \"%s\" differ on node \"%s\"", first->table->table_name, first->node->name),
+				 refused != NULL ? errmsg("node \"%s\" is not upgraded yet, or not like this node", refused->node->member->node_name) :
+				 errmsg("the rows of table \"%s\" differ on node \"%s\"", first->table->table_name, first->node->member->node_name),
 				 errdetail_internal("%s", detail.data),
 				 refused != NULL ? errhint("Run the same upgrade on every node, with quorum.ddl set to \"local\".") :
 				 reassigns ? errhint(RENUMBER_HINT) :
@@ -268,7 +264,7 @@ report_refusals(const List *answers, const Marking *marking)
 	if (first != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot accept table \"%s\"", first->node->name, first->table->table_name),
+				 errmsg("node \"%s\" cannot accept table \"%s\"", first->node->member->node_name, first->table->table_name),
 				 errdetail_internal("%s", detail.data),
 				 lacks_objects ? errhint("Create the missing objects on each node. They are not copied with a table.") :
 				 rows_differ ? errhint("Make the rows equal, or call quorum.replicate_tables() with overwrite => true "
@@ -277,22 +273,24 @@ report_refusals(const List *answers, const Marking *marking)
 }
 
 void
-check_same_types(const ReachedNode *node, Oid relid)
+check_same_types(const List *nodes, Oid relid)
 {
-	char	   *difference = different_key_collation_of(node->peer, relid);
+	List	   *differing = different_key_collations_of(nodes, relid);
+	const PeerCall *node = differing != NIL ? linitial(differing) : NULL;
 
-	if (difference != NULL)
+	if (node != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" compares the keys of table \"%s\" differently", node->name, get_rel_name(relid)),
-				 errdetail_internal("%s", difference),
+				 errmsg("node \"%s\" compares the keys of table \"%s\" differently", node->member->node_name, get_rel_name(relid)),
+				 errdetail_internal("%s", node->answer->rows[0][0]),
 				 errhint("Install the same ICU version on all nodes.")));
-	difference = different_type_of(node->peer, relid);
-	if (difference != NULL)
+	differing = different_types_of(nodes, relid);
+	node = differing != NIL ? linitial(differing) : NULL;
+	if (node != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot store all values of table \"%s\"", node->name, get_rel_name(relid)),
-				 errdetail_internal("%s", difference),
+				 errmsg("node \"%s\" cannot store all values of table \"%s\"", node->member->node_name, get_rel_name(relid)),
+				 errdetail_internal("%s", node->answer->rows[0][0]),
 				 errhint(TYPES_HINT)));
 }
 
@@ -318,7 +316,7 @@ warn_of_other_access(const Answer *answer)
 	if (only_here != NULL || only_there != NULL)
 		ereport(WARNING,
 				(errmsg("access to table \"%s\" is different on node \"%s\"",
-						answer->table->table_name, answer->node->name),
+						answer->table->table_name, answer->node->member->node_name),
 				 errdetail("Only on this node: %s.\nOnly on that node: %s.",
 						   only_here != NULL ? only_here : "nothing", only_there != NULL ? only_there : "nothing"),
 				 errhint("Owners, privileges, row security and policies are not replicated: set them on each "
@@ -326,17 +324,24 @@ warn_of_other_access(const Answer *answer)
 }
 
 static void
-warn_of_other_defaults(const Answer *answer)
+warn_of_other_defaults(const List *answers, Oid relid)
 {
-	const char *columns = !has_copy(answer) ? NULL :
-		catalog_difference_of(answer->node->peer, defaults_query, answer->relid, other_defaults_query);
+	List	   *with_copy = NIL;
+	ListCell   *cell;
 
-	if (columns != NULL)
+	foreach(cell, answers)
+		if (((Answer *) lfirst(cell))->relid == relid && has_copy(lfirst(cell)))
+			with_copy = lappend(with_copy, ((Answer *) lfirst(cell))->node);
+	foreach(cell, catalog_differences_of(with_copy, defaults_query, relid, other_defaults_query))
+	{
+		const PeerCall *node = lfirst(cell);
+
 		ereport(WARNING,
-				(errmsg("table \"%s\" has other defaults on node \"%s\"", answer->table->table_name, answer->node->name),
+				(errmsg("table \"%s\" has other defaults on node \"%s\"", get_rel_name(relid), node->member->node_name),
 				 errdetail("The default, the identity or the sequence's type differs in these columns: %s. At commit, "
-						   "a node with pg_quorum 1.5 or later takes those of this node.", columns),
+						   "a node with pg_quorum 1.5 or later takes those of this node.", node->answer->rows[0][0]),
 				 errhint("If a column becomes serial there, grant USAGE on its sequence to the roles that insert rows.")));
+	}
 }
 
 static void
@@ -344,10 +349,10 @@ report_overwrite(const Answer *answer)
 {
 	ereport(NOTICE,
 			(errmsg("the rows of table \"%s\" on node \"%s\" are replaced at commit",
-					answer->table->table_name, answer->node->name),
+					answer->table->table_name, answer->node->member->node_name),
 			 errdetail_internal("%s", describe_rows(answer))));
 	if (answer->references.changed != NULL)
-		referenced_rows_warn(answer->node->name, answer->references.changed);
+		referenced_rows_warn(answer->node->member->node_name, answer->references.changed);
 }
 
 /* The commit tells all nodes how far this node's sequences are, so that is enough for all of them. */
@@ -368,23 +373,29 @@ advance_sequences(const Answer *answer)
 void
 marking_ask_nodes(const List *nodes, const Marking *marking, const List *relids)
 {
-	const char *request = encode_request(marking, relids);
+	const char *parameters[] = {psprintf("%u", shmem_node_id()), psprintf("%d", LockTimeout),
+	encode_request(marking, relids)};
 	List	   *answers = NIL;
 	List	   *with_rows_elsewhere = NIL;
 	ListCell   *cell;
 
 	remote_waits_announce();
+	held_peers_query(nodes, peer_receive_patiently,
+					 "SELECT refusal, has_copy, row_count, encode(buckets, 'hex'), encode(sequences, 'hex'),"
+					 " referencing, access FROM quorum.check_marking($1, $2, decode($3, 'hex'))",
+					 lengthof(parameters), parameters);
 	foreach(cell, nodes)
-		answers = list_concat(answers, ask_node(lfirst(cell), request, marking, relids));
+		answers = list_concat(answers, read_answers(lfirst(cell), marking, relids));
 	report_refusals(answers, marking);
-	foreach(cell, answers)
-		check_same_types(((Answer *) lfirst(cell))->node, ((Answer *) lfirst(cell))->relid);
+	foreach(cell, relids)
+		check_same_types(nodes, lfirst_oid(cell));
+	foreach(cell, relids)
+		warn_of_other_defaults(answers, lfirst_oid(cell));
 	foreach(cell, answers)
 	{
 		const Answer *answer = lfirst(cell);
 
 		warn_of_other_access(answer);
-		warn_of_other_defaults(answer);
 		if (answer->columns[ANSWER_BUCKETS] != NULL)
 			report_overwrite(answer);
 		if (answer->columns[ANSWER_SEQUENCES] != NULL)

@@ -12,7 +12,7 @@
 #include "postgres.h"
 
 #include "log/entries/marking.h"
-#include "transaction/remote/peer_query.h"
+#include "transaction/remote/held_peers.h"
 
 typedef enum AnswerColumn
 {
@@ -27,23 +27,15 @@ typedef enum AnswerColumn
 	ANSWER_COLUMNS
 } AnswerColumn;
 
-/* A data node that can be reached, with a transaction that lasts as long as ours (held_peers.h). */
-typedef struct ReachedNode
-{
-	uint32		node_id;
-	const char *name;
-	PeerConnection *peer;
-} ReachedNode;
-
 /*
- * Raises one error with all that keeps these nodes (ReachedNode) from taking the tables.  Otherwise
+ * Raises one error with all that keeps these nodes (PeerCall) from taking the tables.  Otherwise
  * their copies stay as they are until the marking is applied there, and this node's sequences are past
  * the values that the copies have used.  `relids` has the order of marking->tables.
  */
 extern void marking_ask_nodes(const List *nodes, const Marking *marking, const List *relids);
 
-/* Raises an error if a type or a key's collation of the table differs on that node. */
-extern void check_same_types(const ReachedNode *node, Oid relid);
+/* Raises an error if a type or a key's collation of the table differs on one of the nodes. */
+extern void check_same_types(const List *nodes, Oid relid);
 
 /* The table's owner, privileges, row security and policies, as a JSON array of texts. */
 extern char *table_access(Oid relid);

@@ -160,7 +160,7 @@ ask_why_not(PeerConnection *peer, const char **parameters)
 
 /* Asks a member about a table that is marked by itself.  What the table needs there stays as it is until it has been made. */
 static void
-check_member(const ReachedNode *node, Relation relation, const char *definition)
+check_member(const PeerCall *node, Relation relation, const char *definition)
 {
 	const char *parameters[] = {get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation),
 		table_shape(RelationGetRelid(relation)), definition};
@@ -175,13 +175,14 @@ check_member(const ReachedNode *node, Relation relation, const char *definition)
 	if (why_not != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot accept table \"%s\"", node->name, RelationGetRelationName(relation)),
+				 errmsg("node \"%s\" cannot accept table \"%s\"", node->member->node_name, RelationGetRelationName(relation)),
 				 errdetail_internal("%s", why_not),
 				 errhint(CONFLICT_HINT)));
-	check_same_types(node, RelationGetRelid(relation));
 }
 
 /* ---- the other nodes ---- */
+
+static const char has_applied_query[] = "SELECT applied_index >= $1 FROM quorum.status WHERE node_name IS NOT NULL";
 
 /* Such a member cannot answer soon. */
 static bool
@@ -198,22 +199,23 @@ is_not_applying(const MemberState *member)
 }
 
 /*
- * Waits until the member has applied the log up to that index, or for as long as a query may take.
+ * Waits until the member has applied the log up to that index, or for as long as a query may take.  The
+ * call has its first answer to has_applied_query.
+ *
  * Returns false if it is not applying.  A copy takes long, and can itself wait for this transaction: through
  * a lock on its donor, whose holder needs the schema change lock of this node.
  *
  * A new member is admitted a moment before it learns of that, and reports are late, so it gets some time.
  */
 static bool
-await_member(const MemberState *member, PeerConnection *peer, const char *index)
+await_member(const PeerCall *call, const char *index)
 {
+	const MemberState *member = call->member;
 	Deadline	start_deadline = deadline_in_ms(START_WAIT_MS);
 	Deadline	deadline = deadline_in_ms(PEER_QUERY_TIMEOUT_MS);
 
-	for (;;)
+	for (PeerResult *answer = call->answer;; answer = peer_query(call->peer, has_applied_query, 1, &index))
 	{
-		PeerResult *answer = peer_query(peer, "SELECT applied_index >= $1 FROM quorum.status"
-										" WHERE node_name IS NOT NULL", 1, &index);
 		bool		is_applying = answer->row_count > 0 && !is_not_applying(member);
 
 		if (is_applying && answer->rows[0][0] != NULL && answer->rows[0][0][0] == 't')
@@ -230,60 +232,68 @@ await_member(const MemberState *member, PeerConnection *peer, const char *index)
 	}
 }
 
-/*
- * Returns NULL if the member cannot be asked; it checks the tables when it applies the entry.  Otherwise
- * it has applied what this node has, such as a referenced table that was marked a moment ago.
- */
-static ReachedNode *
-reach_member(const MemberState *member)
-{
-	char	   *why_not = NULL;
-	PeerConnection *peer = held_peer(member, &why_not);
-	const char *applied = psprintf(UINT64_FORMAT, turn_applied_index());
-	ReachedNode *node;
-
-	if (peer == NULL || !await_member(member, peer, applied))
-	{
-		ereport(NOTICE,
-				(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", member->node_name),
-				 errdetail_internal("%s", peer == NULL ? why_not : "The node is starting, copying the tables, or not applying the log.")));
-		return NULL;
-	}
-	(void) peer_query(peer, "SELECT quorum.wait_for($1)", 1, &applied);
-	node = palloc(sizeof(ReachedNode));
-	*node = (ReachedNode) {member->node_id, pstrdup(member->node_name), peer};
-	return node;
-}
-
+/* Returns the members that are to be asked (PeerCall).  A login that has failed in `earlier` is not repeated. */
 static List *
-reach_members(bool for_our_table)
+log_in(const List *earlier, bool for_our_table)
 {
-	List	   *nodes = NIL;
+	List	   *calls = NIL;
 	ListCell   *cell;
+	ListCell   *earlier_cell;
 
 	foreach(cell, other_data_nodes())
 	{
-		const MemberState *member = ((PeerCall *) lfirst(cell))->member;
-		ReachedNode *node;
+		PeerCall   *call = lfirst(cell);
+
+		foreach(earlier_cell, earlier)
+			if (((PeerCall *) lfirst(earlier_cell))->member->node_id == call->member->node_id)
+				call->why_not = ((PeerCall *) lfirst(earlier_cell))->why_not;
 
 		/* The first use of one of our own tables must not be held up. */
-		if (for_our_table && is_not_applying(member))
-			continue;
-		node = reach_member(member);
-		if (node != NULL)
-			nodes = lappend(nodes, node);
+		if (!for_our_table || !is_not_applying(call->member))
+			calls = lappend(calls, call);
 	}
+	held_peers_open(calls, true);
+	return calls;
+}
+
+/*
+ * Returns the members that can be asked; the others check the tables when they apply the entry.  They
+ * have applied what this node has, such as a referenced table that was marked a moment ago.
+ */
+static List *
+reach_members(const List *logins, bool for_our_table)
+{
+	const char *applied = psprintf(UINT64_FORMAT, turn_applied_index());
+	List	   *calls = log_in(logins, for_our_table);	/* the members may have changed during a lock wait */
+	List	   *nodes = NIL;
+	ListCell   *cell;
+
+	held_peers_query(calls, peer_receive, has_applied_query, 1, &applied);
+	foreach(cell, calls)
+	{
+		PeerCall   *call = lfirst(cell);
+
+		if (call->peer != NULL && await_member(call, applied))
+			nodes = lappend(nodes, call);
+		else
+			ereport(NOTICE,
+					(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", call->member->node_name),
+					 call->peer != NULL ? errdetail("The node is starting, copying the tables, or not applying the log.") :
+					 errdetail_internal("%s", call->why_not != NULL ? call->why_not : MEMBER_IS_SILENT)));
+	}
+	held_peers_query(nodes, peer_receive, "SELECT quorum.wait_for($1)", 1, &applied);
 	return nodes;
 }
 
 /* The first of the nodes whose extension is older, or NULL.  quorum.check_marking() came with 1.4. */
-static const ReachedNode *
+static const PeerCall *
 node_with_old_extension(const List *nodes, const char *version)
 {
 	ListCell   *cell;
 
+	held_peers_query(nodes, peer_receive, EXTENSION_IS_AT_LEAST_QUERY, 1, &version);
 	foreach(cell, nodes)
-		if (!peer_extension_is_at_least(((ReachedNode *) lfirst(cell))->peer, version))
+		if (((PeerCall *) lfirst(cell))->answer->row_count == 0)
 			return lfirst(cell);
 	return NULL;
 }
@@ -291,19 +301,19 @@ node_with_old_extension(const List *nodes, const char *version)
 static void
 require_extension(const List *nodes, const char *version, const char *function)
 {
-	const ReachedNode *old_node = node_with_old_extension(nodes, version);
+	const PeerCall *old_node = node_with_old_extension(nodes, version);
 
 	if (old_node != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the extension on node \"%s\" is too old for %s", old_node->name, function),
+				 errmsg("the extension on node \"%s\" is too old for %s", old_node->member->node_name, function),
 				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node.")));
 }
 
 void
 require_extension_on_members(const char *version, const char *function)
 {
-	require_extension(reach_members(false), version, function);
+	require_extension(reach_members(NIL, false), version, function);
 }
 
 /* ---- replicate ---- */
@@ -311,9 +321,7 @@ require_extension_on_members(const char *version, const char *function)
 static char *
 table_definition(Oid relation_id)
 {
-	Oid			types[1] = {OIDOID};
-	Datum		values[1] = {ObjectIdGetDatum(relation_id)};
-	char	   *definition = internal_query_value("SELECT quorum.table_definition($1::regclass)", 1, types, values);
+	char	   *definition = internal_query_value("SELECT quorum.table_definition($1::regclass)", OID_PARAMETER(relation_id));
 
 	if (definition == NULL)
 		elog(ERROR, "table %u has no definition", relation_id);
@@ -405,19 +413,18 @@ is_our_table(Oid relation_id)
 	return get_rel_namespace(relation_id) == get_namespace_oid("quorum", false);
 }
 
-/* Locks and checks the tables, and describes each by a NewTable. */
+/* Locks and checks the tables, and adds a NewTable for each to the marking.  Returns reach_members(). */
 static List *
-prepare_tables(const List *relation_ids, uint32 own_node_id, bool resumes)
+prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 {
-	List	   *tables = NIL;
+	bool		for_our_table = relation_ids != NIL && is_our_table(linitial_oid(relation_ids));
+	List	   *logins;
 	ListCell   *cell;
 
 	foreach(cell, relation_ids)
 		check_caller_may_replicate(lfirst_oid(cell));
 
-	/* Log in before writers are blocked.  For our own tables, reach_members() skips more nodes. */
-	if (relation_ids == NIL || !is_our_table(linitial_oid(relation_ids)))
-		held_peers_open(other_data_nodes());
+	logins = log_in(NIL, for_our_table);	/* before writers are blocked */
 	foreach(cell, relation_ids)
 	{
 		Relation	relation = open_table(lfirst_oid(cell), ShareRowExclusiveLock);
@@ -428,7 +435,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, bool resumes)
 		if (log_format_in_force() >= LOG_FORMAT_CHUNKS)
 			table_copy_reserve_name(relation, table->table_id);
 		check_not_replicated(relation, own_node_id);
-		if (!resumes && relation_is_suspended(lfirst_oid(cell)))
+		if (!marking->resumes && relation_is_suspended(lfirst_oid(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("table \"%s\" is suspended", RelationGetRelationName(relation)),
@@ -438,9 +445,9 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, bool resumes)
 		table->table_name = pstrdup(RelationGetRelationName(relation));
 		table->definition = table_definition(lfirst_oid(cell));
 		relation_close(relation, NoLock);
-		tables = lappend(tables, table);
+		marking->tables = lappend(marking->tables, table);
 	}
-	return tables;
+	return reach_members(logins, for_our_table);
 }
 
 /* The table is locked, but not open: or else it could get no triggers. */
@@ -466,7 +473,7 @@ mark_together(const List *nodes, Marking *marking, const List *relation_ids)
 	pfree(status);
 	marking->checked_nodes = list_make1_int((int) shmem_node_id());
 	foreach(cell, nodes)
-		marking->checked_nodes = lappend_int(marking->checked_nodes, (int) ((ReachedNode *) lfirst(cell))->node_id);
+		marking->checked_nodes = lappend_int(marking->checked_nodes, (int) ((PeerCall *) lfirst(cell))->member->node_id);
 	forboth(id_cell, relation_ids, cell, marking->tables)
 		((NewTable *) lfirst(cell))->sum = *existing_copy_sums(lfirst_oid(id_cell), 0);
 	marking_ask_nodes(nodes, marking, relation_ids);
@@ -494,6 +501,7 @@ mark_alone(const List *nodes, const NewTable *table, Oid relation_id, bool is_ca
 	check_visible_to_others(relation);
 	foreach(cell, nodes)
 		check_member(lfirst(cell), relation, table->definition);
+	check_same_types(nodes, relation_id);
 	row_count = is_captured ? table_copy_capture(relation, table->table_id, table->definition) :
 		copy_table(relation, table->table_id, table->definition, base);
 	relation_close(relation, NoLock);
@@ -517,8 +525,7 @@ quorum_replicate(PG_FUNCTION_ARGS)
 	gate_check_may_write();
 	format = log_format_in_force();
 	base = turn_applied_index();
-	marking.tables = prepare_tables(relation_ids, identity.node_id, false);
-	nodes = reach_members(is_our_table(relation_id));
+	nodes = prepare_tables(relation_ids, identity.node_id, &marking);
 	if (format >= LOG_FORMAT_MARKING && !is_our_table(relation_id) &&
 		internal_query_value("SELECT to_regproc('quorum.check_marking')", 0, NULL, NULL) != NULL &&
 		node_with_old_extension(nodes, "1.4") == NULL)
@@ -556,10 +563,8 @@ read_relation_ids(ArrayType *array)
 void
 replicate_together(const List *relation_ids, Marking *marking)
 {
-	List	   *nodes;
+	List	   *nodes = prepare_tables(relation_ids, shmem_node_id(), marking);
 
-	marking->tables = prepare_tables(relation_ids, shmem_node_id(), marking->resumes);
-	nodes = reach_members(false);
 	require_extension(nodes, "1.4", "quorum.replicate_tables()");
 	mark_together(nodes, marking, relation_ids);
 }

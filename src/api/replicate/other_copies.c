@@ -17,7 +17,7 @@
 #include "base/util/worker_step.h"
 #include "schema/databases/database_job.h"
 #include "transaction/remote/catalog_difference.h"
-#include "transaction/remote/peer_query.h"
+#include "transaction/remote/held_peers.h"
 
 #define SLOT_TIMEOUT_MS 30000
 
@@ -243,22 +243,17 @@ compare_ranks(const ListCell *one, const ListCell *other)
 List *
 other_copies_to_discard(const char *name, bool may_discard)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	List	   *with_data = NIL;
 	List	   *nodes = NIL;
 	const Copy *kept = NULL;
 	const Copy *own;
 	ListCell   *cell;
 
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
+	foreach(cell, other_data_nodes())
 	{
-		const MemberState *member = &status->members[i];
-		Copy	   *copy;
+		const MemberState *member = ((PeerCall *) lfirst(cell))->member;
+		Copy	   *copy = examine_other(member, name);
 
-		if (member->node_id == shmem_node_id() || member->is_witness)
-			continue;
-		copy = examine_other(member, name);
 		if (may_have_data(copy))
 			with_data = lappend(with_data, copy);
 		else if (copy->is_empty || may_discard)

@@ -30,7 +30,7 @@
 #include "ipc/proposals/turn.h"
 #include "log/rows/table_rows.h"
 #include "replica/verify/verify_large_objects.h"
-#include "transaction/remote/peer_query.h"
+#include "transaction/remote/held_peers.h"
 
 #define FETCHED_ROWS 10000
 
@@ -299,15 +299,12 @@ compare_member(const MemberState *member, bool is_needed, StringInfo losses)
 void
 replaced_data_check(bool needs_all_nodes)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	StringInfoData losses;
+	ListCell   *cell;
 
 	initStringInfo(&losses);
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != shmem_node_id() && !status->members[i].is_witness)
-			compare_member(&status->members[i], needs_all_nodes, &losses);
-	pfree(status);
+	foreach(cell, other_data_nodes())
+		compare_member(((PeerCall *) lfirst(cell))->member, needs_all_nodes, &losses);
 	if (losses.len > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -42,7 +42,6 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
-#include "ipc/status/known_nodes.h"
 #include "log/sequences/interleaving.h"
 #include "log/sequences/named_sequences.h"
 #include "replica/subscriptions/subscriptions.h"
@@ -62,6 +61,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/large_objects.h"
 #include "transaction/remote/catalog_difference.h"
+#include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_replicate_schema);
@@ -101,9 +101,8 @@ find_schema(const char *name, bool is_replicated)
 static void
 check_member(const MemberState *member, const char *schema_name)
 {
-	char	   *why_not = pstrdup("The node does not answer.");
-	PeerConnection *peer = member_has_fallen_silent(member) ? NULL :
-		peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
+	char	   *why_not;
+	PeerConnection *peer = member_connect(member, &why_not);
 	PeerResult *answer;
 
 	if (peer == NULL)
@@ -128,13 +127,10 @@ check_member(const MemberState *member, const char *schema_name)
 static void
 check_members(const char *schema_name)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
+	ListCell   *cell;
 
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != shmem_node_id() && !status->members[i].is_witness)
-			check_member(&status->members[i], schema_name);
-	pfree(status);
+	foreach(cell, other_data_nodes())
+		check_member(((PeerCall *) lfirst(cell))->member, schema_name);
 }
 
 /*

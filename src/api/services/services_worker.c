@@ -44,9 +44,10 @@
 #include "ipc/positions/position.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/services/lease_clock.h"
+#include "ipc/status/known_nodes.h"
 #include "log/entries/chunk.h"
 #include "transaction/reads/read_barrier.h"
-#include "transaction/remote/peer_query.h"
+#include "transaction/remote/held_peers.h"
 #include "transaction/sessions/may_write.h"
 
 #define READY_TIMEOUT_MS 30000
@@ -346,18 +347,15 @@ replicate_tables(void)
 static void
 wait_for_members(void)
 {
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	const char *parameters[1] = {psprintf(UINT64_FORMAT, position_last_committed())};
+	ListCell   *cell;
 
-	shmem_get_status(status);
 	worker_begin_transaction();
-	for (int i = 0; i < status->member_count; i++)
+	foreach(cell, other_data_nodes())
 	{
-		const MemberState *member = &status->members[i];
+		const MemberState *member = ((PeerCall *) lfirst(cell))->member;
 		char	   *why_not;
-		PeerConnection *peer = member->node_id != QuorumShmem->identity.node_id &&
-			member->reachable && !member->is_witness ?
-			peer_connect(member->conninfo, NULL, member->node_name, &why_not) : NULL;
+		PeerConnection *peer = member_is_in_contact(member) ? member_connect(member, &why_not) : NULL;
 
 		if (peer == NULL)
 			continue;

@@ -25,11 +25,13 @@
 #include "base/catalog/service_tables.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/log_format.h"
+#include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/status/config_digest.h"
 #include "replica/config/stored_config.h"
 #include "transaction/reads/read_barrier.h"
+#include "transaction/remote/held_peers.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
@@ -52,10 +54,7 @@ text_argument(FunctionCallInfo fcinfo, int number)
 static SqlResult
 query_with(const char *sql, const char *request)
 {
-	Oid			type = TEXTOID;
-	Datum		value = CStringGetTextDatum(request);
-
-	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER, .parameters = {1, &type, &value}});
+	return sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER, .parameters = {TEXT_PARAMETER(request)}});
 }
 
 /* The lock's key: two numbers, as text. */
@@ -121,9 +120,10 @@ check_there(const MemberState *member, const char *const *change)
 {
 	ErrorContextCallback context = {error_context_stack, name_node, (void *) member->node_name};
 	PeerConnection *peer;
-	char	   *why_not;
+	char	   *why_not = pstrdup(MEMBER_IS_SILENT);
 
-	if (peer_try_connect(member->conninfo, psprintf("node \"%s\"", member->node_name),
+	if (!member_is_worth_dialing(member) ||
+		peer_try_connect(member->conninfo, psprintf("node \"%s\"", member->node_name),
 						 CONNECT_TIMEOUT_MS, &peer, &why_not) != LOGIN_WORKS)
 	{
 		ereport(NOTICE,
@@ -199,9 +199,9 @@ static int64
 change(const char *kind, const char *name, const char *value)
 {
 	const char *const parameters[] = {kind, name, value};
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeIdentity identity;
 	StringInfoData request;
+	ListCell   *cell;
 	int64		id;
 
 	if (!superuser())
@@ -211,10 +211,8 @@ change(const char *kind, const char *name, const char *value)
 	if (name != NULL && strcmp(kind, CONFIG_SETTING) == 0 && setting_is_overridable(name))
 		require_log_format(LOG_FORMAT_STORED_DEFAULTS, "cannot store a default for this setting");
 	(void) check_here(kind, name, value);
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != identity.node_id && !status->members[i].is_witness)
-			check_there(&status->members[i], parameters);
+	foreach(cell, other_data_nodes())
+		check_there(((PeerCall *) lfirst(cell))->member, parameters);
 
 	if (!pg_strong_random(&id, sizeof(id)))
 		elog(ERROR, "could not generate a random number");

@@ -54,17 +54,8 @@
 
 /* ---- beginning ---- */
 
-static PeerConnection *
-try_to_connect(const MemberState *member)
-{
-	char	   *why_not;
-
-	return peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), &why_not);
-}
-
 /*
- * A node that had the majority's sum in the last check that had one, and that can be connected to; an error if there is none.  A
- * follower does not hear of others than the leader, so what quorum.nodes says here is not asked.
+ * A node that had the majority's sum in the last check that had one, and that can be connected to; an error if there is none.
  */
 static uint32
 connect_to_donor(Comparison *comparison)
@@ -80,11 +71,12 @@ connect_to_donor(Comparison *comparison)
 	for (int i = 0; exists && i < count; i++)
 	{
 		const MemberState *member = status_member(status, checks[i].node_id);
+		char	   *why_not;
 
 		if (member == NULL || member->node_id == QuorumShmem->identity.node_id ||
 			checks[i].outcome != CHECK_DONE || !table_sum_equal(&checks[i].sum, &agreed))
 			continue;
-		comparison->donor = try_to_connect(member);
+		comparison->donor = member_connect(member, &why_not);
 		comparison->donor_name = pstrdup(member->node_name);
 		if (comparison->donor == NULL)
 			continue;

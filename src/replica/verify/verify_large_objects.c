@@ -16,12 +16,12 @@
 #include "utils/memutils.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "ipc/proposals/turn.h"
 #include "log/rows/large_object_changes.h"
 #include "replica/verify/verify.h"
 #include "replica/verify/verify_large_objects.h"
+#include "replica/verify/verify_schema.h"
 
 #define BATCH_OBJECTS 1000
 #define ROUNDS 3
@@ -37,6 +37,14 @@ typedef struct Candidate
 	TableSum	here;
 	TableSum	there;
 } Candidate;
+
+typedef struct MemberSum
+{
+	const char *node_name;
+	Deadline	deadline;
+	TableSum	sum;
+	PeerConnection *peer;
+} MemberSum;
 
 /* ---- this node ---- */
 
@@ -271,15 +279,13 @@ append_set(StringInfo detail, const char *label, const LargeObjectSet *set)
 }
 
 static void
-verify_member_objects(const MemberState *member, Deadline deadline, TableSum *sum)
+verify_member_objects(void *argument)
 {
-	PeerConnection *peer = peer_connect(member->conninfo, NULL,
-										psprintf("node \"%s\"", member->node_name), NULL);
-	LargeObjectComparison comparison = compare_until(peer, deadline);
+	MemberSum  *other = argument;
+	LargeObjectComparison comparison = compare_until(other->peer, other->deadline);
 	StringInfoData detail;
 
-	peer_close(peer);
-	table_sum_add_sum(sum, &comparison.correction);
+	table_sum_add_sum(&other->sum, &comparison.correction);
 	initStringInfo(&detail);
 	append_set(&detail, "Only on this node", &comparison.only_here);
 	append_set(&detail, "Only on that node", &comparison.only_there);
@@ -287,38 +293,10 @@ verify_member_objects(const MemberState *member, Deadline deadline, TableSum *su
 	if (detail.len > 0)
 		ereport(WARNING,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("large objects differ from those of node \"%s\"", member->node_name),
+				 errmsg("large objects differ from those of node \"%s\"", other->node_name),
 				 errdetail_internal("%s", detail.data),
 				 errhint("Find out which node is right, and save the large objects that only the other has. "
 						 "Then call quorum.resync() on that other node, which DELETES them.")));
-}
-
-/* A node that cannot be asked must not keep the others from being compared. */
-static bool
-try_member(const MemberState *member, Deadline deadline, TableSum *sum)
-{
-	Attempt		attempt;
-	volatile bool is_compared = false;
-
-	attempt_begin(&attempt);
-	PG_TRY();
-	{
-		verify_member_objects(member, deadline, sum);
-		attempt_keep(&attempt);
-		is_compared = true;
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = attempt_failed(&attempt);
-
-		if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
-			ReThrowError(error);
-		ereport(NOTICE,
-				(errmsg("could not compare large objects with node \"%s\"", member->node_name),
-				 errdetail_internal("%s", error->message)));
-	}
-	PG_END_TRY();
-	return is_compared;
 }
 
 int
@@ -336,11 +314,11 @@ large_objects_verify(const NodeStatus *status, Deadline deadline, NodeCheck *che
 	for (int i = 0; i < status->member_count; i++)
 	{
 		const MemberState *member = &status->members[i];
-		NodeCheck	check = {member->node_id, member->is_voter, CHECK_DONE, own};
+		MemberSum	other = {member->node_name, deadline, own};
 
 		if (!member->is_witness &&
-			(member->node_id == QuorumShmem->identity.node_id || try_member(member, deadline, &check.sum)))
-			checks[count++] = check;
+			(member->node_id == shmem_node_id() || verify_with_member(member, "large objects", &other.peer, verify_member_objects, &other)))
+			checks[count++] = (NodeCheck) {member->node_id, member->is_voter, CHECK_DONE, other.sum};
 	}
 	return count;
 }

@@ -26,7 +26,6 @@
 #include "base/catalog/own_database.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/util/attempt.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/pinned_catalog.h"
 #include "base/util/wait.h"
@@ -37,6 +36,7 @@
 #include "schema/definitions/toast_check.h"
 #include "schema/types/type_oids.h"
 #include "transaction/capture/capture.h"
+#include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 
 #define ROUNDS 3
@@ -56,6 +56,7 @@ typedef struct Comparison
 	const char *outcome;
 	bool		omits_marked_tables;	/* the member's release cannot describe them */
 	List	   *differences;	/* DefinitionDifference, with this node first */
+	PeerConnection *peer;
 } Comparison;
 
 /* ---- this node ---- */
@@ -293,8 +294,7 @@ static void
 compare_in_rounds(void *argument)
 {
 	Comparison *comparison = argument;
-	PeerConnection *peer = peer_connect(comparison->member->conninfo, NULL,
-										psprintf("node \"%s\"", comparison->member->node_name), NULL);
+	PeerConnection *peer = comparison->peer;
 	bool		was_quiet = false;
 
 	(void) peer_query(peer, "SET quorum.read_consistency = 'local'", 0, NULL);
@@ -323,22 +323,31 @@ compare_in_rounds(void *argument)
 	}
 	if (comparison->relation_name[0] == '\0')
 		type_oids_compare(peer, comparison->member->node_name);
-	peer_close(peer);
 }
 
-/* A node that cannot be asked must not keep the others from being compared. */
+bool
+verify_with_member(const MemberState *member, const char *subject, PeerConnection **peer, AttemptAction compare, void *argument)
+{
+	char	   *why_not = NULL;
+	ErrorData  *error = (*peer = member_connect(member, &why_not)) != NULL ? attempt_try(compare, argument, true) : NULL;
+
+	if (*peer != NULL)
+		peer_close(*peer);
+	if (error != NULL && ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
+		ReThrowError(error);
+	if (*peer != NULL && error == NULL)
+		return true;
+	ereport(NOTICE,
+			(errmsg("could not compare %s with node \"%s\"", subject, member->node_name),
+			 errdetail_internal("%s", error != NULL ? error->message : why_not)));
+	return false;
+}
+
 static void
 compare_with_member(Comparison *comparison)
 {
-	ErrorData  *error = attempt_try(compare_in_rounds, comparison, true);
-
-	if (error == NULL)
+	if (verify_with_member(comparison->member, "definitions", &comparison->peer, compare_in_rounds, comparison))
 		return;
-	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_TRANSACTION_ROLLBACK)
-		ReThrowError(error);
-	ereport(NOTICE,
-			(errmsg("could not compare definitions with node \"%s\"", comparison->member->node_name),
-			 errdetail_internal("%s", error->message)));
 	comparison->outcome = "missing";
 	comparison->differences = NIL;
 }
@@ -388,19 +397,16 @@ Datum
 quorum_verify_schema(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	NodeStatus *status = palloc(sizeof(NodeStatus));
 	NodeIdentity identity;
+	ListCell   *call;
 	ListCell   *cell;
 
 	require_membership(&identity);
 	InitMaterializedSRF(fcinfo, 0);
-	shmem_get_status(status);
-	for (int i = 0; i < status->member_count; i++)
+	foreach(call, other_data_nodes())
 	{
-		Comparison	comparison = {"", "", &status->members[i]};
+		Comparison	comparison = {"", "", ((PeerCall *) lfirst(call))->member};
 
-		if (comparison.member->node_id == identity.node_id || comparison.member->is_witness)
-			continue;
 		compare_with_member(&comparison);
 		if (comparison.omits_marked_tables && list_marked_tables() != NIL)
 			ereport(NOTICE,

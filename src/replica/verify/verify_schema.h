@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "base/node/shmem.h"
+#include "base/util/attempt.h"
 #include "schema/definitions/definition_compare.h"
 
 /* Given all of both nodes' lines, returns each DefinitionDifference in the order of lines. */
@@ -31,5 +32,12 @@ extern List *list_marked_tables(void);
 
 /* For quorum.verify(): warns if the member defines a table of a replicated schema differently. */
 extern void verify_table_definition(Oid relid, const MemberState *member);
+
+/*
+ * Runs the comparison while *peer is connected to the member.  A node that cannot be asked must not keep
+ * the others from being compared, so a failure gives a notice, and the result is false.
+ */
+extern bool verify_with_member(const MemberState *member, const char *subject,
+							   PeerConnection **peer, AttemptAction compare, void *argument);
 
 #endif							/* QUORUM_VERIFY_SCHEMA_H */

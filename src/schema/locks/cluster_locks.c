@@ -132,7 +132,7 @@ lock_on_other(PeerCall *call, int timeout_ms, uint64 *index)
 	call->answer = NULL;
 	for (int attempt = 0; attempt < ATTEMPTS && call->answer == NULL; attempt++)
 	{
-		held_peers_open(list_make1(call));
+		held_peers_open(list_make1(call), false);
 		call_hold_tables(list_make1(call), NO_TABLES, timeout_ms);
 	}
 	*held_peer_has_schema_lock(call->member) = read_answer(call, index);
@@ -178,7 +178,7 @@ lock_in_order(const List *calls, bool may_start_again, int64 *waited_ms, uint64 
 {
 	ListCell   *cell;
 
-	held_peers_open(calls);
+	held_peers_open(calls, false);
 	foreach(cell, calls)
 	{
 		PeerCall   *call = lfirst(cell);
@@ -297,6 +297,6 @@ cluster_locks_await_holders(const List *tables, bool with_dependents)
 
 	/* On a node that does not answer, apply aborts them after the grace period. */
 	calls = other_data_nodes();
-	held_peers_open(calls);
+	held_peers_open(calls, false);
 	call_hold_tables(calls, describe_tables(tables, true, with_dependents), LockTimeout);
 }

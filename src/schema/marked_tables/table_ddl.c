@@ -277,7 +277,7 @@ table_ddl_check_versions(void)
 	if (is_checked || checked_in == LOCAL_XID(MyProc))
 		return;
 	calls = other_data_nodes();
-	held_peers_open(calls);
+	held_peers_open(calls, false);
 	held_peers_ask(calls, EXTENSION_IS_AT_LEAST_QUERY, 1, &version);
 	foreach(cell, calls)
 	{

@@ -46,25 +46,28 @@ char *
 catalog_difference_there(PeerConnection *peer, const char *facts_query, const char *difference_query)
 {
 	PeerResult *answer = peer_query(peer, facts_query, 0, NULL);
-	Oid			type = TEXTOID;
-	Datum		value;
 
 	if (answer->row_count != 1 || answer->rows[0][0] == NULL)
 		return NULL;
-	value = CStringGetTextDatum(answer->rows[0][0]);
-	return internal_query_value(difference_query, 1, &type, &value);
+	return internal_query_value(difference_query, TEXT_PARAMETER(answer->rows[0][0]));
 }
 
-char *
-catalog_difference_of(PeerConnection *peer, const char *facts_query, Oid relid, const char *difference_query)
+List *
+catalog_differences_of(const List *calls, const char *facts_query, Oid relid, const char *difference_query)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(relid);
-	const char *facts = internal_query_value(facts_query, 1, &type, &value);
-	PeerResult *answer;
+	const char *facts = calls != NIL ? internal_query_value(facts_query, OID_PARAMETER(relid)) : NULL;
+	List	   *differing = NIL;
+	ListCell   *cell;
 
 	if (facts == NULL)
-		return NULL;
-	answer = peer_query(peer, difference_query, 1, &facts);
-	return answer->row_count == 1 ? answer->rows[0][0] : NULL;
+		return NIL;
+	held_peers_query(calls, peer_receive, difference_query, 1, &facts);
+	foreach(cell, calls)
+	{
+		PeerCall   *call = lfirst(cell);
+
+		if (call->answer->row_count == 1 && call->answer->rows[0][0] != NULL)
+			differing = lappend(differing, call);
+	}
+	return differing;
 }

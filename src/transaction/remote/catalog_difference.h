@@ -8,18 +8,20 @@
 
 #include "postgres.h"
 
-#include "transaction/remote/peer_query.h"
+#include "transaction/remote/held_peers.h"
 
 /*
- * Both functions return the first difference as a sentence for DETAIL, or NULL. `difference_query`
- * receives the other node's description as text in $1, and produces that sentence.
- *
- * For catalog_difference_there(), `facts_query` describes all tables that `peer` replicates.  For
- * catalog_difference_of(), it describes one table of this node, given as $1.
+ * Returns the first difference as a sentence for DETAIL, or NULL.  `facts_query` describes all tables
+ * that `peer` replicates.  `difference_query` receives that text in $1, and produces the sentence.
  */
 extern char *catalog_difference_there(PeerConnection *peer, const char *facts_query, const char *difference_query);
-extern char *catalog_difference_of(PeerConnection *peer, const char *facts_query, Oid relid,
-								   const char *difference_query);
+
+/*
+ * The reverse, for several members at once: `facts_query` describes one table of this node, given as $1.
+ * Returns the calls (PeerCall) of those that differ.  The sentence is the only value of their answer.
+ */
+extern List *catalog_differences_of(const List *calls, const char *facts_query, Oid relid,
+									const char *difference_query);
 
 /*
  * A subquery for `peer` that yields the OIDs of its replicated schemas.  A joining node receives

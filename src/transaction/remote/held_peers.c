@@ -225,9 +225,8 @@ other_data_nodes(void)
 	return calls;
 }
 
-/* Like held_peers_open(), but it also dials a member that has never reported, if dials_unknown. */
-static void
-open_peers(const List *calls, bool dials_unknown)
+void
+held_peers_open(const List *calls, bool dials_unknown)
 {
 	List	   *logins = NIL;
 	List	   *beginning = NIL;
@@ -274,12 +273,6 @@ open_peers(const List *calls, bool dials_unknown)
 }
 
 void
-held_peers_open(const List *calls)
-{
-	open_peers(calls, false);
-}
-
-void
 held_peers_ask(const List *calls, const char *sql, int parameter_count, const char *const *parameters)
 {
 	ListCell   *cell;
@@ -296,15 +289,19 @@ held_peers_ask(const List *calls, const char *sql, int parameter_count, const ch
 		receive_answer(lfirst(cell), peer_receive_patiently);
 }
 
-PeerConnection *
-held_peer(const MemberState *member, char **why_not)
+void
+held_peers_query(const List *calls, PeerResult *(*receive) (PeerConnection *peer), const char *sql,
+				 int parameter_count, const char *const *parameters)
 {
-	PeerCall	call = {member};
+	ListCell   *cell;
 
-	open_peers(list_make1(&call), true);
-	if (call.peer == NULL)
-		*why_not = call.why_not != NULL ? call.why_not : pstrdup("The node does not answer.");
-	return call.peer;
+	/* If a query cannot be sent, the wait for its answer reports the lost connection. */
+	foreach(cell, calls)
+		if (((PeerCall *) lfirst(cell))->peer != NULL)
+			(void) peer_send(((PeerCall *) lfirst(cell))->peer, sql, parameter_count, parameters);
+	foreach(cell, calls)
+		if (((PeerCall *) lfirst(cell))->peer != NULL)
+			((PeerCall *) lfirst(cell))->answer = receive(((PeerCall *) lfirst(cell))->peer);
 }
 
 bool *

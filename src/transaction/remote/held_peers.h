@@ -25,9 +25,10 @@ extern List *other_data_nodes(void);
 
 /*
  * Opens a transaction on each of these members that has none yet, on all at once.  A member that is
- * known to be lost is not dialed.  A login takes many round trips, so call this before locking tables.
+ * known to be lost is not dialed, nor one that has never reported, unless dials_unknown.  A login takes
+ * many round trips, so call this before locking tables.
  */
-extern void held_peers_open(const List *calls);
+extern void held_peers_open(const List *calls, bool dials_unknown);
 
 /*
  * Runs a query on all members that held_peers_open() has reached, at once and without a time limit.
@@ -37,10 +38,11 @@ extern void held_peers_open(const List *calls);
 extern void held_peers_ask(const List *calls, const char *sql, int parameter_count, const char *const *parameters);
 
 /*
- * Returns a connection with an open transaction, which the caller must not close.  Returns NULL,
- * with the reason in *why_not, if the member cannot be reached.
+ * The same, but each member that was reached must answer: a lost connection is an error too.
+ * `receive` is peer_receive() or peer_receive_patiently().
  */
-extern PeerConnection *held_peer(const MemberState *member, char **why_not);
+extern void held_peers_query(const List *calls, PeerResult *(*receive) (PeerConnection *peer), const char *sql,
+							 int parameter_count, const char *const *parameters);
 
 /* A flag for cluster_locks.c, which is cleared when the transaction on that member is lost or ends. */
 extern bool *held_peer_has_schema_lock(const MemberState *member);

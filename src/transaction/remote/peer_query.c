@@ -38,6 +38,7 @@
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
+#include "ipc/status/known_nodes.h"
 #include "transaction/remote/peer_query.h"
 
 struct PeerConnection
@@ -403,6 +404,27 @@ peer_connect_to(const char *conninfo, const char *user, const char *database, co
 				 errdetail_internal("%s", reason),
 				 errhint("%s", hint)));
 	*why_not = reason;
+	return NULL;
+}
+
+bool
+member_is_worth_dialing(const MemberState *member)
+{
+	/* A member that has just come back counts as lost until its first report has arrived. */
+	Deadline	deadline = deadline_in_ms(3 * REPORT_INTERVAL_MS);
+
+	while (member_has_fallen_silent(member))
+		if (!wait_until(deadline, REPORT_INTERVAL_MS / 4, WAIT_OTHER_NODE))
+			return false;
+	return true;
+}
+
+PeerConnection *
+member_connect(const MemberState *member, char **why_not)
+{
+	if (member_is_worth_dialing(member))
+		return peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", member->node_name), why_not);
+	*why_not = pstrdup(MEMBER_IS_SILENT);
 	return NULL;
 }
 

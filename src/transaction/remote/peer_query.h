@@ -12,8 +12,11 @@
 
 #include "nodes/pg_list.h"
 
+#include "base/node/shmem.h"
+
 #define PEER_CONNECT_TIMEOUT_MS 10000
 #define PEER_QUERY_TIMEOUT_MS 60000
+#define MEMBER_IS_SILENT "The node does not answer."
 
 typedef struct PeerConnection PeerConnection;
 
@@ -34,6 +37,12 @@ extern PeerConnection *peer_connect(const char *conninfo, const char *user, cons
 /* The same with a given database.  NULL is that of the conninfo, which is the node's home database. */
 extern PeerConnection *peer_connect_to(const char *conninfo, const char *user, const char *database,
 									   const char *target, char **why_not);
+
+/* False for a member that is known to be lost, after a short wait for its next report. */
+extern bool member_is_worth_dialing(const MemberState *member);
+
+/* peer_connect() to a member, if it is worth dialing.  Returns NULL with the reason in *why_not. */
+extern PeerConnection *member_connect(const MemberState *member, char **why_not);
 
 /*
  * peer_connect() in steps, for several servers at once.  After the wait, peer_login_failure() returns

@@ -213,10 +213,10 @@ different_key_collation_there(PeerConnection *peer)
 		catalog_difference_there(peer, icu_needed_query, icu_difference_query);
 }
 
-char *
-different_key_collation_of(PeerConnection *peer, Oid relid)
+List *
+different_key_collations_of(const List *calls, Oid relid)
 {
-	return catalog_difference_of(peer, KEY_COLLATIONS("= $1"), relid, difference_query);
+	return catalog_differences_of(calls, KEY_COLLATIONS("= $1"), relid, difference_query);
 }
 
 char *

@@ -26,7 +26,7 @@ extern void check_same_values(PeerConnection *peer, const char *joiner, bool pee
  * the collations in replicated schemas: for those it compares only the version of ICU.
  */
 extern char *different_key_collation_there(PeerConnection *peer);
-extern char *different_key_collation_of(PeerConnection *peer, Oid relid);
+extern List *different_key_collations_of(const List *calls, Oid relid);	/* see catalog_differences_of() */
 
 /* The two halves of the last function, for a description that is sent through the log. */
 extern char *key_collations_of(Oid relid);

@@ -1,6 +1,6 @@
 # Tier: extra
 # While a migration has locked a table, it logs in nowhere, asks all nodes at once, dials no lost
-# node, and compiles no query.
+# node, and compiles no query.  Marking does the same.
 use strict;
 use warnings;
 use FindBin;
@@ -60,6 +60,26 @@ is($_->sql("$peer_sessions state = 'idle in transaction'"), 1, 'marking logs in 
 $writer->run('COMMIT');
 is($migration->outcome, '00000', 'and commits');
 
+# The comparison on n2 waits for a writer of its copy.
+$_->sql('CREATE TABLE e (id int PRIMARY KEY)') foreach $cluster->nodes;
+$blocker->run('BEGIN; LOCK e IN ROW EXCLUSIVE MODE');
+$migration->send(q{SELECT quorum.replicate('e')});
+my $copy_locks = q{SELECT count(*) FROM pg_locks WHERE mode = 'ShareRowExclusiveLock' AND relation = 'e'::regclass AND };
+await_count($n2, "$copy_locks NOT granted", 1);
+ok(eval { QuorumCluster::wait_until('the lock on n3', sub { $n3->sql("$copy_locks granted") }, 20); 1 },
+	'marking asks a node before an earlier one has answered');
+$blocker->run('COMMIT');
+is($migration->outcome, '00000', 'and commits');
+
+# Followers exchange nothing but reports.  The leader is waited for in any case, so it gives the expected count.
+my $leader = $cluster->wait_for_leader;
+my ($first_user, $follower) = $cluster->followers;
+$_->sql(q{ALTER ROLE quorum_link SET log_statement = 'all'}) foreach $leader, $follower;
+$first_user->sql(q{SELECT quorum.try_lock('first use')});
+my @waits = map { scalar(() = slurp_file($_->logfile) =~ /SELECT quorum\.wait_for\(\$1\)/g) } $leader, $follower;
+ok($waits[0] > 0 && $waits[1] == $waits[0], 'the first use of a service on a follower waits for the other follower too')
+  or diag("waits: @waits");
+
 # Dialing would give the reason "Connection refused".
 $n3->stop;
 my $reason = qr/node "n3" cannot be reached.*\n.*The node does not answer/;
@@ -68,6 +88,10 @@ QuorumCluster::wait_until('marking to pass over the lost node', sub {
 	return $migration->error =~ $reason;
 });
 like($migration->error, $reason, 'marking does not dial a node that is known to be lost');
+my $result = $n1->query(q{SELECT node_name, outcome FROM quorum.verify_schema()});
+is($result->{rows}, "n2|equal\nn3|missing", 'verify_schema() reports that node as missing');
+like($migration->run('SELECT count(*) FROM quorum.verify_schema()') && $migration->error,
+	qr/could not compare definitions with node "n3".*\n.*The node does not answer/, 'without dialing it');
 
 $_->finish foreach $migration, $blocker, $writer;
 done_testing();
