@@ -405,7 +405,7 @@ quorum_verify_schema(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	foreach(call, other_data_nodes())
 	{
-		Comparison	comparison = {"", "", ((PeerCall *) lfirst(call))->member};
+		Comparison	comparison = {"", "", ((PeerCall *) lfirst(call))->member, .outcome = "missing"};
 
 		compare_with_member(&comparison);
 		if (comparison.omits_marked_tables && list_marked_tables() != NIL)
