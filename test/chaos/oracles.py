@@ -152,7 +152,7 @@ class Oracles:
         self.receipts = Receipts(cluster)
         self.local_receipts = [LocalReceipts(cluster, node) for node in cluster.nodes
                                if cluster.layout.setup == 'marked']
-        self.may_have_pending_detach = False    # now, or in an earlier episode
+        self.may_have_pending_detach = False    # since the last check of integrity
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name
         self._describing_hang = threading.Lock()
@@ -222,14 +222,22 @@ class Oracles:
         if not wait_for(are_equal, 30):
             self.journal.report('differ', ', '.join(sorted(found)), found, fatal=True)
 
+    def _delete_orphans_of_detach(self):
+        """PostgreSQL's foreign keys overlook the referencing rows of a partition whose detach is pending."""
+        leader = self.cluster.wait_for_leader()
+        for name, query in leader.sql(_CONSTRAINT_RULES, dbname=self.database):
+            if name.startswith('foreign key') and ' ONLY part1 ' in query:
+                leader.sql(f'DELETE FROM ONLY part1 WHERE {query.split()[1]} IN ({query})', dbname=self.database)
+        self.may_have_pending_detach = bool(leader.sql('SELECT FROM pg_inherits WHERE inhdetachpending',
+                                                       dbname=self.database))
+
     def check_integrity(self):
+        if self.may_have_pending_detach:
+            self._delete_orphans_of_detach()
         for node in self.cluster.data_nodes:
             with node.connect(dbname=self.database,
                               options=f'-c statement_timeout={PATIENCE}s {_NO_INDEXES}') as connection:
                 for name, query in [*_RULES.items(), *connection.execute(_CONSTRAINT_RULES).fetchall()]:
-                    # PostgreSQL's foreign keys overlook the referencing rows of a partition whose detach is pending.
-                    if self.may_have_pending_detach and name.startswith('foreign key') and ' ONLY part1 ' in query:
-                        continue
                     if rows := connection.execute(query).fetchall():
                         self.journal.report('integrity', name, (node.name, query, rows[:5]), fatal=True)
 
