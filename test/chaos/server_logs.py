@@ -1,4 +1,5 @@
 """The oracle that reads the servers' logs: every message is expected, or it is a finding."""
+import os
 import re
 import threading
 import time
@@ -71,7 +72,8 @@ class ServerLogs:
     def scan(self):
         with self.lock:
             for node in self.cluster.nodes:
-                cores = list(node.data.glob('core*'))   # first, so that the log explains them all
+                # First, so that the log explains them all.  An empty one has been examined.
+                cores = [core for core in node.data.glob('core*') if core.stat().st_size]
                 self._scan_log(node)
                 self._scan_cores(node, cores)
 
@@ -132,12 +134,15 @@ class ServerLogs:
 
     def _scan_cores(self, node, cores):
         for core in cores:
-            kept = core.rename(node.data.parent / f'{node.name}.core')
+            # A server that syncs its directory after the crash complains of a file that vanishes, so this stays.
+            kept = node.data.parent / f'{node.name}.core'
+            os.link(core, kept)
             size = -1
             while size != kept.stat().st_size:      # the kernel may still be writing it
                 size = kept.stat().st_size
                 time.sleep(1)
             trace = stack_trace(kept)
+            os.truncate(kept, 0)
             kept.unlink()
             if 'signal SIGQUIT' in trace:
                 continue        # after a crash the postmaster sends that to a backend's children too, such as pg_dump
