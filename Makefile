@@ -6,7 +6,7 @@
 
 PG_CONFIG ?= pg_config
 
-DRIVER_GOALS = help dependencies installed check check-long soak chaos sim fuzz bench deb demo demo-stop
+DRIVER_GOALS = help dependencies installed check check-long coverage soak chaos sim fuzz bench deb demo demo-stop
 SHORTHANDS = check-% bench-% model rejoins random-life sanitize
 
 ifneq ($(filter $(DRIVER_GOALS) $(SHORTHANDS),$(MAKECMDGOALS)),)
@@ -32,6 +32,7 @@ help:
 	@test/run/phase --list long | $(LIST)
 	@echo "                     and, only on request: $$(test/run/phase --list other)"
 	@echo 'make check-PHASE     one phase, without the summary'
+	@echo 'make coverage        the lines and errors that the tests reach; TESTS="regress pgtap --tier=check FILE" selects tests'
 	@echo 'make chaos           statements and faults at random, with assertions; MINUTES=10, SEED=n, PAIRS=".*"'
 	@echo 'make soak            random faults under load; ROUNDS=200, SEED=n repeats a run'
 	@echo 'make sim             the consensus simulator on fresh seeds; RUNS=n, SEED=n replays one schedule'
@@ -55,6 +56,11 @@ check: installed
 check-long: installed
 	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS='$(or $(PROVE_FLAGS),-j1)' CHECK_RECORD=$(or $(RECORD),build/check-long.txt) \
 		test/run/check $(or $(ONLY),$$(test/run/phase --list long))
+
+# Tests that need a modified library begin with the ordinary objects.
+coverage: dependencies
+	@$(MAKE) --no-print-directory -s -j$(JOBS) all
+	@test/run/coverage $(TESTS)
 
 soak:
 	@FULL_SOAK=yes ROUNDS=$(or $(ROUNDS),200) test/run/phase soak
