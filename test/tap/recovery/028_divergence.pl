@@ -360,7 +360,12 @@ unless ($cluster->replicates_database)
 	quarantined($one, 'other');
 	ok(1, 'the next check in the background finds it');
 	$_->sql(q{ALTER SYSTEM SET quorum.check_interval = 0; SELECT pg_reload_conf()}) foreach $cluster->nodes;
-	is($one->sql(q{SELECT key, kind FROM quorum.diverging_keys('other')}), 'id=99|differs', 'it lists the key');
+
+	# The donor says "Try again" while it is still busy with the last check in the background.
+	my $keys;
+	QuorumCluster::wait_until('the donor to be free',
+		sub { ($keys = $one->query(q{SELECT key, kind FROM quorum.diverging_keys('other')}))->{sqlstate} ne '55006' });
+	is($keys->{rows}, 'id=99|differs', 'it lists the key') or diag($keys->{stderr});
 	# ---- under_write_load_only_what_differs_is_copied: both copies are those of one index
 	my $writer = $leader->session;
 	$writer->query_until(qr/started/, "\\echo started\nDO \$\$ BEGIN FOR i IN 1..2000 LOOP UPDATE other SET v = 'load ' || i WHERE id = 60 + i % 20; "
