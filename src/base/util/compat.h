@@ -106,9 +106,7 @@ typedef int BackendId;
 #define LOCAL_XID(proc) ((proc)->vxid.lxid)
 #endif
 
-#if PG_VERSION_NUM < 170000
-#define TransactionTimeoutPending false
-#else
+#if PG_VERSION_NUM >= 170000
 #define pq_buffer_has_data() (pq_buffer_remaining_data() > 0)
 #endif
 

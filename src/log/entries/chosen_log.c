@@ -191,8 +191,7 @@ open_for_write(uint64 first_index)
 	if (index_file_for_write >= 0 && index_file_for_write_first == first_index)
 		return;
 	close_for_write();
-	if (directory_for_write[0] == '\0')
-		elog(ERROR, "chosen log is not open for writing");
+	Assert(directory_for_write[0] != '\0');
 	make_path(directory_for_write, first_index, path);
 	index_file_for_write = PathNameOpenFile(path, O_RDWR | O_CREAT | PG_BINARY);
 	if (index_file_for_write < 0)

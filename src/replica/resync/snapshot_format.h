@@ -42,7 +42,6 @@
 #define SNAPSHOT_VERSION_WHOLE 1	/* all rows of all tables in one go; only nodes up to 1.2 ask for it */
 #define SNAPSHOT_VERSION_PARTS 2
 #define SNAPSHOT_CRC_BYTES 4
-#define SNAPSHOT_MAX_FRAME_BYTES ((Size) 1023 * 1024 * 1024)	/* one row may be so large */
 
 /* SET TRANSACTION SNAPSHOT in a tagged database takes this, the handle, a hyphen and the database's tag. */
 #define SHARED_SNAPSHOT_PREFIX "pg_quorum-"

@@ -218,9 +218,6 @@ local_roles_adapt_statement(DdlStatement *statement)
 
 /* Conditions on pg_shdepend AS s, which records what each role owns and has privileges on. */
 #define THIS_DATABASE "(SELECT oid FROM pg_database WHERE datname = current_database())"
-#define IS_IN_THIS_DATABASE \
-	"(s.dbid = " THIS_DATABASE \
-	" OR (s.classid, s.objid) = ('pg_database'::regclass, " THIS_DATABASE "))"
 #define REPLICATED_DATABASES \
 	"(SELECT " THIS_DATABASE " UNION ALL SELECT objoid FROM pg_shseclabel" \
 	" WHERE classoid = 'pg_database'::regclass AND provider = '" CLUSTER_LABEL_PROVIDER "')"
