@@ -1,4 +1,3 @@
-# Tier: long
 # quorum.init() and quorum.join(): the database that they choose, the password, missing links, and quorumctl afterwards.
 use strict;
 use warnings;

@@ -1,4 +1,3 @@
-# Tier: extra
 # P23: a rejoin keeps an independent server's local data, whatever the cluster has done while it was away.
 use strict;
 use warnings;

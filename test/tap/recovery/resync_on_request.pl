@@ -1,3 +1,4 @@
+# Tier: extra
 # quorum.resync() replaces the tables of a running replica with a donor's while clients write, and the
 # node can be relied on afterwards.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # pg_dump leaves out the foreign keys that PostgreSQL derives for partitions.  A node that joins or is
 # resynchronized must still end with the donor's keys, under the donor's names.
 use strict;

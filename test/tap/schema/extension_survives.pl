@@ -1,3 +1,4 @@
+# Tier: extra
 # No statement on schemas, owners or roles drops the extension or hands it to an application,
 # neither where the client runs it nor where it is applied.
 use strict;

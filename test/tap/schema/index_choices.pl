@@ -1,3 +1,4 @@
+# Tier: extra
 # PostgreSQL goes through the indexes of a table in the order of their OIDs, which differs between nodes.
 # Statements that name, adopt or drop indexes must still have the same result everywhere.
 use strict;

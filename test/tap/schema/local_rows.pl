@@ -1,3 +1,4 @@
+# Tier: extra
 # quorum.keep_rows_local(): all nodes have the definition of a table, and each has its own rows.
 # quorum.unreplicated_objects lists such tables, and all else that a failover would leave behind.
 use strict;

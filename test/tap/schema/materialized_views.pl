@@ -1,3 +1,4 @@
+# Tier: extra
 # The rows of a materialized view are computed once, on the origin.  Replicas get them through the
 # log or by a resync, and never run the view's query.
 use strict;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Apply waits for a client's REINDEX CONCURRENTLY, and that waits for apply in turn.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: extra
 # Types and enum labels have the same OIDs on all nodes of a replicated database.
 use strict;
 use warnings;

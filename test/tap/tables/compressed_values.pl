@@ -1,3 +1,4 @@
+# Tier: extra
 # A value that PostgreSQL has compressed is replicated as it is stored.
 use strict;
 use warnings;

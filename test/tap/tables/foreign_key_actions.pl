@@ -1,4 +1,3 @@
-# Tier: extra
 # A local foreign key to a marked table acts on other servers' deletions and updates, and on nothing else (P23).
 # The action has the privileges of the referencing table's owner (P12).
 use strict;

@@ -1,4 +1,4 @@
-# Tier: extra
+# Tier: check; starts early
 # A node that was down keeps the local objects of its marked tables, or names them in quorum.problems and waits.
 # It first catches up from the log, and then by a resync.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: extra
 # DDL on tables that quorum.replicate() has marked: the shared parts change on all nodes, the rest stays local.
 use strict;
 use warnings;

@@ -1,4 +1,3 @@
-# Tier: extra
 # Marking tables on servers as they are: existing copies, several tables at once, and nodes that are down.
 use strict;
 use warnings;

@@ -1,4 +1,3 @@
-# Tier: extra
 # However a copy becomes a marked table, it is refused or ends equal: by marking, by the log after downtime, by a
 # resync and by a join.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: extra
 # An application upgrades each server's copy of the marked tables, between suspend_tables() and resume_tables().
 use strict;
 use warnings;

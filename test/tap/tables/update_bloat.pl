@@ -1,3 +1,4 @@
+# Tier: extra
 # Updates make no table grow, without VACUUM: neither a follower's copy, nor the position rows that each commit changes.
 use strict;
 use warnings;

@@ -1,3 +1,4 @@
+# Tier: extra
 # A change of a large object that is malformed, or does not fit this node, is an error.
 use strict;
 use warnings;

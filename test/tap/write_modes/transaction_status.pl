@@ -1,3 +1,4 @@
+# Tier: extra
 # pg_xact_status() gives the cluster's outcome or NULL, also after abandoned commits, crashes and
 # failovers.  A duplicate key is 23505, and verify() does not take a skipped check for a difference.
 use strict;
