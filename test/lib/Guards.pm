@@ -36,4 +36,11 @@ sub check
 	return;
 }
 
+# The ID of the cluster as nodes send it to each other: unsigned.
+sub cluster_id
+{
+	my ($node) = @_;
+	return sprintf('%u', $node->sql('SELECT cluster_id FROM quorum.node_identity()', dbname => $node->{home}));
+}
+
 1;

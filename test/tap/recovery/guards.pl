@@ -60,6 +60,10 @@ foreach my $case (
 	overwrite($path, $offset, $byte);
 }
 
+append_to_file(path_on($node, 'log_state'), 'x' x 200);
+Guards::check($node, [ 'a damaged log snapshot', "SELECT quorum.log_state($index)", 'XX001', qr/log_state" cannot be read/ ]);
+unlink(path_on($node, 'log_state')) or die "log_state: $!";
+
 # ---- files are damaged while it is down
 
 foreach my $case (
@@ -76,19 +80,31 @@ foreach my $case (
 	$node->start;
 	reports($message, "reported: $name");
 	is($node->sqlstate(q{INSERT INTO t VALUES (0, 'lost')}), '25006', 'the node takes no write');
+	is($node->sqlstate('SELECT quorum.force_new_cluster(true)'), '55000', 'and begins no new cluster');
 	$node->stop('fast');
 	replace($path, $intact);
 	$node->start;
 }
 $cluster->wait_applied;
 
+# ---- a copy that is known to be wrong
+
+my $OVERRIDE = 'SET quorum.read_consistency = local; SET allow_system_table_mods = on;';
+my $table_id = $node->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 't'::regclass});
+my $copy = q{BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; CALL quorum.send_tables(2, '} . Guards::cluster_id($leader) . q{')};
+$node->sql("$OVERRIDE INSERT INTO quorum.table_health (table_id, quarantined_index) VALUES ($table_id, $index)");
+Guards::check($node,
+	[ 'a quarantined table for a resync', "$OVERRIDE $copy", '55000', qr/known to differ/ ],
+	[ 'a quarantined table for a repair', "$OVERRIDE SELECT quorum.bucket_sums($table_id, 1)", '55000', qr/quarantined on this node/ ]);
+$node->sql("$OVERRIDE DELETE FROM quorum.table_health");
+$node->restart;
+
 # ---- the log does not fit the node's tables
 
 sub edit_list
 {
 	my ($change) = @_;
-	return $node->sql("SET quorum.read_consistency = local; SET allow_system_table_mods = on;
-		UPDATE quorum.replicated_table SET $change WHERE relation = 't'::regclass; SELECT pg_reload_conf()");
+	return $node->sql("$OVERRIDE UPDATE quorum.replicated_table SET $change WHERE relation = 't'::regclass; SELECT pg_reload_conf()");
 }
 
 foreach my $case (
@@ -113,5 +129,8 @@ $node->damage_table('t', { $visible => $invisible });
 $node->start;
 $leader->sql(q{UPDATE t SET v = 'changed'});
 reports(qr/row that the log changes is missing/, 'an update of a missing row is not skipped');
+Guards::check($node,
+	[ 'a stopped node as a donor', "$OVERRIDE $copy", '55000', qr/cannot be a donor/ ],
+	[ 'a stopped node as a new cluster', 'SELECT quorum.force_new_cluster(true)', '55000', qr/could not lead a new cluster/ ]);
 
 done_testing();

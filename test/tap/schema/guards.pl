@@ -26,6 +26,10 @@ Guards::check($node,
 	[ 'an adoption from another database', 'SELECT quorum.replicate_instance()', '0A000', qr/only in database/ ],
 	[ 'an adoption in a transaction', 'BEGIN; SELECT quorum.replicate_instance()', '25001', qr/transaction block/, @HOME ],
 	[ 'a label by hand', q{SECURITY LABEL FOR pg_quorum_cluster ON DATABASE model IS NULL}, '0A000', qr/labels itself/ ],
+	[ 'a label that is committed later', "$LOCAL BEGIN; SECURITY LABEL FOR pg_quorum_cluster ON DATABASE home IS NULL; PREPARE TRANSACTION 'p'",
+		'0A000', qr/changed the label/, @HOME ],
+	[ 'a view of a local table', "$LOCAL CREATE TABLE own (); RESET quorum.ddl; CREATE VIEW v AS TABLE own", '0A000', qr/cannot depend on table own/ ],
+	[ 'an idempotency key that would be lost', q{SELECT quorum.outcome('key')}, '0A000', qr/only in database "home"/ ],
 	[ 'a malformed label', "$LOCAL SECURITY LABEL FOR pg_quorum_cluster ON DATABASE model IS 'x'", '22023', qr/not a valid label/ ]);
 
 # ---- commands for databases and indexes
@@ -38,6 +42,14 @@ Guards::check($node,
 	[ 'dropping the current database', 'DROP DATABASE postgres', '55006', qr/currently open/ ],
 	[ 'the name of a leftover index', 'CREATE INDEX CONCURRENTLY t_ccnew ON t (v)', '42939', qr/cannot create index/ ]);
 
+my $subscribe = "CREATE SUBSCRIPTION s CONNECTION '" . $node->peer_conninfo . q{' PUBLICATION p WITH (connect = false)};
+$node->sql($subscribe, dbname => 'model');
+$node->sql('ALTER DATABASE model IS_TEMPLATE false; CREATE ROLE feeder SUPERUSER');
+$node->sql("SET ROLE feeder; $subscribe", @HOME);
+Guards::check($node,
+	[ 'dropping a database with a subscription', 'DROP DATABASE model', '55006', qr/logical replication subscription/ ],
+	[ "a change of a subscription's owner from elsewhere", 'ALTER ROLE feeder NOSUPERUSER', '0A000', qr/change of role "feeder"/ ]);
+
 # ---- the snapshot of a copy
 
 my $import = q{SET TRANSACTION SNAPSHOT 'pg_quorum-0};
@@ -45,7 +57,7 @@ my $BEGIN = 'BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY;';
 my $PEER = 'SET ROLE quorum_link;';
 my ($tag) = $node->sql(q{SELECT label FROM pg_shseclabel WHERE objoid = (SELECT oid FROM pg_database WHERE datname = 'postgres')})
   =~ /(\d+)/;
-my $cluster_id = $node->sql('SELECT mod(cluster_id + 2::numeric ^ 64, 2::numeric ^ 64)::numeric(20) FROM quorum.node_identity()', @HOME);
+my $cluster_id = Guards::cluster_id($node);
 Guards::check($node,
 	[ 'an import by an ordinary role', "SET ROLE stranger; $BEGIN $import-$tag'", '42501', qr/to import the snapshot/ ],
 	[ 'an import after a query', "$PEER $BEGIN SELECT; $import-$tag'", '25001', qr/at the start of a transaction/ ],

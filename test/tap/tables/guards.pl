@@ -20,8 +20,8 @@ $_->sql('CREATE ROLE stranger') foreach $cluster->nodes;
 $leader->sql(q{CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'one'); CREATE TABLE own (id int PRIMARY KEY)});
 $cluster->mark('t');
 my $table_id = $leader->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 't'::regclass});
-my ($cluster_id, $cluster_hex) = split(/\|/, $leader->sql(
-	'SELECT mod(cluster_id + 2::numeric ^ 64, 2::numeric ^ 64)::numeric(20), to_hex(cluster_id) FROM quorum.node_identity()'));
+my $cluster_id = Guards::cluster_id($leader);
+my $cluster_hex = sprintf('%x', $cluster_id);
 my $leader_id = $leader->sql("SELECT node_id FROM quorum.node_members() WHERE node_name = '$leader_name'");
 
 # ---- privileges that were granted too widely
@@ -38,6 +38,12 @@ Guards::check($leader,
 	[ 'a new cluster for an ordinary role', 'SET ROLE stranger; SELECT quorum.force_new_cluster(true)', '42501', qr/to force a new/ ],
 	[ 'a peer stream for an ordinary role', 'SET ROLE stranger; ' . stream(), '42501', qr/to open a peer stream/ ]);
 $leader->sql('REVOKE EXECUTE ON ROUTINE quorum.force_new_cluster, quorum.peer_stream FROM stranger');
+
+$leader->sql('GRANT EXECUTE ON FUNCTION quorum.keep_rows_local TO stranger; REVOKE EXECUTE ON FUNCTION txid_status FROM PUBLIC');
+Guards::check($leader,
+	[ "local rows for another role's table", q{SET ROLE stranger; SELECT quorum.keep_rows_local('own')}, '42501', qr/must be owner/ ],
+	[ 'a way around a revoked function', 'SET ROLE stranger; SELECT quorum.xact_status(3::bigint)', '42501', qr/txid_status/ ]);
+$leader->sql('REVOKE EXECUTE ON FUNCTION quorum.keep_rows_local FROM stranger');
 
 # ---- requests of other nodes
 
@@ -102,6 +108,7 @@ Guards::check($leader,
 	[ "another node's address", "SELECT quorum.alter_node('$leader_name', '$follower_address')", '42710', qr/already used/ ],
 	[ 'an address for a stranger', "SELECT quorum.alter_node('n9', '$follower_address')", '42704', qr/no node named/ ],
 	[ 'holding the log for ever', q{SELECT quorum.hold_log('n9', '100 years')}, '22023', qr/at most \d+ days/ ],
+	[ 'a second cluster beside a majority', 'SELECT quorum.force_new_cluster(true)', '55000', qr/cluster is not lost/ ],
 	[ 'a rejoin of the leader', rejoin("'$leader_name'", $leader_address), '55000', qr/leader cannot rejoin/ ]);
 Guards::check($follower,
 	[ 'a rejoin in a transaction', 'BEGIN; ' . rejoin("'$follower_name'", $follower_address), '25001', qr/transaction block/ ],
@@ -169,6 +176,7 @@ my $init = "SELECT quorum.init('n3', '$address passfile=" . $outsider->basedir .
 Guards::check($outsider,
 	[ "a peer role's wrong password", "$init', 'wrong')", '28P01', qr/has another password/ ],
 	[ 'a second line for the password file', "$init user=new', E'a\\n*:*:*:*:b')", '22023', qr/line break/ ],
+	[ 'a password for all roles', "$init user=*', 'new')", '22023', qr/or be "\*"/ ],
 	[ 'a join with another table of that name', "CREATE TABLE t (id int PRIMARY KEY, v int); $join", '55000', qr/local table "public.t"/ ],
 	[ 'a join with rows of its own', "ALTER TABLE t ALTER v TYPE text; INSERT INTO t VALUES (7); $join", '55000', qr/keep_rows/ ],
 	[ 'a join with a schema of its own', "DROP TABLE t; CREATE SCHEMA shared CREATE TABLE mine (); $join", '55000', qr/local schema "shared"/ ]);
@@ -181,6 +189,8 @@ $publisher->sql('CREATE SCHEMA shared CREATE TABLE s (id int PRIMARY KEY); CREAT
 $follower->sql("SET default_transaction_read_only = off; CREATE SUBSCRIPTION feed $connection WITH (connect = false, slot_name = own)");
 $leader->sql("CREATE ROLE feeder LOGIN SUPERUSER; SET ROLE feeder; CREATE SUBSCRIPTION feed $connection");
 Publisher::wait_for($leader, 'SELECT tables_syncing FROM quorum.subscriptions', 0);
+Guards::check($leader, [ 'a second subscription on its slot',
+	"CREATE SUBSCRIPTION twin $connection WITH (connect = false, slot_name = feed)", '42710', qr/share its replication slot/ ]);
 $leader->sql('ALTER ROLE feeder NOSUPERUSER');
 $cluster->switch_over($follower);
 foreach my $case (
