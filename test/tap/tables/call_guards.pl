@@ -151,7 +151,7 @@ $leader->sql('CREATE SCHEMA shared; CREATE SCHEMA family; CREATE TABLE family.pa
 	  . 'CREATE TABLE child (PRIMARY KEY (id)) INHERITS (family.parent); CREATE TYPE mood AS ENUM ()');
 $cluster->set_writes('leader');
 $leader->sql(q{SELECT quorum.replicate_schema('shared')}, timeout => 120);
-$leader->sql('CREATE TABLE shared.s (id int PRIMARY KEY); ALTER TABLE shared.s OWNER TO stranger');
+$leader->sql('CREATE TABLE shared.s (id int PRIMARY KEY); ALTER TABLE shared.s OWNER TO stranger; GRANT USAGE ON SCHEMA shared TO stranger');
 Guards::check($leader,
 	[ 'the system catalogs', q{SELECT quorum.replicate_schema('pg_catalog')}, '42809', qr/cannot be replicated/ ],
 	[ 'a schema twice', q{SELECT quorum.replicate_schema('shared')}, '55000', qr/already replicated/ ],
