@@ -36,7 +36,7 @@ my %harmless = (
 	'rows' => 'UPDATE account SET credit = credit + 1; TRUNCATE admin; INSERT INTO admin DEFAULT VALUES',
 	'add-column' => 'ALTER TABLE account ADD token_{n} uuid DEFAULT gen_random_uuid()',
 	'retype' => 'ALTER TABLE account ALTER credit TYPE numeric(999, {n}) USING credit + 1',
-	'unique' => 'ALTER TABLE account ADD CONSTRAINT key_{n} UNIQUE (plan, id), ADD CONSTRAINT check_{n} CHECK (id > 0)',
+	'unique' => 'ALTER TABLE account ADD CONSTRAINT key_{n} UNIQUE (plan, id), ADD CONSTRAINT check_{n} CHECK (id <> 0)',
 	'new-table' => $COUPON);
 
 # shared: prepares the marked tables.  own: prepares the neighbor.
