@@ -146,6 +146,11 @@ migrate('ALTER TABLE shop ADD region int REFERENCES region');
 migrate('CREATE TABLE hen (id int PRIMARY KEY, egg int); CREATE TABLE egg (id int PRIMARY KEY, hen int REFERENCES hen)',
 	'ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg', q{SELECT quorum.replicate_tables('{hen,egg}')},
 	'ALTER TABLE account ADD hen int REFERENCES hen');
+
+# A concurrent migration can get a place in the history between the two.
+$cluster->wait_applied($first, $second);
+$_->sql(q{UPDATE quorum.table_ddl SET place = place - 2
+	WHERE table_id = (SELECT table_id FROM quorum.replicated_table WHERE table_name = 'hen')}) foreach $first, $second;
 migrate('ALTER TABLE account ADD plan int REFERENCES plan', 'ALTER TABLE plan RENAME TO tariff',
 	'ALTER TABLE account RENAME mail TO email', 'ALTER TABLE account ALTER n TYPE bigint', 'ALTER TABLE account RENAME TO customer',
 	'DROP TABLE gone CASCADE', 'ALTER TABLE gap ADD CHECK (v > 0)', 'ALTER TABLE gap RENAME TO bridge', 'INSERT INTO bridge VALUES (1, 5)');
