@@ -16,7 +16,7 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time usleep);
 
-QuorumCluster::server_version() =~ /^(15|17|18)$/ or plan(skip_all => 'parallel apply is off on this version');
+QuorumCluster::server_version() <= 18 or plan(skip_all => 'parallel apply is off on this version');
 
 my $seed = $ENV{SEED} || 1 + int(rand(1_000_000_000));
 my $seconds = int(($ENV{SOAK_SECONDS} || 120) / 3) || 1;

@@ -47,7 +47,7 @@
 #ifdef USE_ASSERT_CHECKING
 #define IS_TESTED_VERSION(major) true
 #else
-#define IS_TESTED_VERSION(major) ((major) == 15 || (major) == 17 || (major) == 18)
+#define IS_TESTED_VERSION(major) ((major) <= 18)
 #endif
 
 typedef struct Diversion

@@ -82,7 +82,7 @@ finds_all($count + 6500, 'and loses no row');
 # ---- parallel workers share a table with GIN indexes, also outside quorum.database
 SKIP:
 {
-	skip('parallel apply is off on this version', 2) unless QuorumCluster::server_version() =~ /^(15|17|18)$/;
+	skip('parallel apply is off on this version', 2) unless QuorumCluster::server_version() <= 18;
 	$follower->append_conf('postgresql.conf', "quorum.apply_workers = 4\nquorum.log_level = log");
 	$follower->reload;
 	$count += 6500;

@@ -8,7 +8,7 @@ use Instance;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-QuorumCluster::server_version() =~ /^(15|17|18)$/ or plan(skip_all => 'parallel apply is off on this version');
+QuorumCluster::server_version() <= 18 or plan(skip_all => 'parallel apply is off on this version');
 
 my $cluster = Instance->new(nodes => 2, setup => 'server', conf => q{
 	fsync = off

@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-QuorumCluster::server_version() =~ /^(15|17|18)$/ or plan(skip_all => 'parallel apply is off on this version');
+QuorumCluster::server_version() <= 18 or plan(skip_all => 'parallel apply is off on this version');
 
 my $cluster = QuorumCluster->new(nodes => 3, conf => q{
 	quorum.election_timeout = '10s'

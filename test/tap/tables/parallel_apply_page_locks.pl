@@ -12,7 +12,7 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
-QuorumCluster::server_version() =~ /^(15|17|18)$/ or plan(skip_all => 'parallel apply is off on this version');
+QuorumCluster::server_version() <= 18 or plan(skip_all => 'parallel apply is off on this version');
 
 my $seconds = $ENV{SOAK_SECONDS} || 30;
 my $cluster = QuorumCluster->new(nodes => 2, setup => 'server', conf => q{

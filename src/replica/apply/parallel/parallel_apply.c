@@ -22,8 +22,7 @@
  * The workers rely on internals of the server.  Add a major version only after
  * test/soak/parallel_apply_stress.pl has passed on a build of it with assertions.
  */
-#define VERSION_IS_TESTED \
-	(PG_MAJORVERSION_NUM == 15 || PG_MAJORVERSION_NUM == 17 || PG_MAJORVERSION_NUM == 18)
+#define VERSION_IS_TESTED (PG_MAJORVERSION_NUM <= 18)
 
 #define ROUND_MS 200			/* progress shows only at a commit, and flow control goes by it */
 #define MAX_ROUND_CHANGES 32768
