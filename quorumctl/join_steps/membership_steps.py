@@ -42,6 +42,7 @@ class MembershipSteps(JoinState):
                 if self.server.node_name is not None:
                     if isinstance(failure, Unreachable):
                         return False
+                    failure.hint = f"{failure.hint} Run this command again to finish the join.".lstrip()
                 elif failure.sqlstate.startswith("08"):
                     failure.hint = (f'Run "quorumctl allow {self.node}" on every member, unless '
                                     "--peers named this address. " + failure.hint)

@@ -499,6 +499,10 @@ sub replace
 	_return_to_backup($cluster, $machine, $change, $backup);
 	_remove($cluster, $machine, $change->{caller});
 	return if _try_as_replica($cluster, $machine, $cluster->join_command($machine));
+
+	# If a local object blocks the new member, quorumctl must finish the join that it has begun.
+	my $has_joined = $cluster->look($machine, 'SELECT node_name FROM quorum.status') eq $machine->name;
+	local $cluster->{form} = $has_joined ? 'quorumctl' : $cluster->{form};
 	return _join($cluster, $machine, $change);
 }
 
