@@ -498,11 +498,9 @@ sub replace
 	$machine->run_or_die(qw(pg_basebackup --no-sync --no-manifest --checkpoint=fast -D), $backup, _login($machine));
 	_return_to_backup($cluster, $machine, $change, $backup);
 	_remove($cluster, $machine, $change->{caller});
-	return if _try_as_replica($cluster, $machine, $cluster->join_command($machine));
 
-	# If a local object blocks the new member, quorumctl must finish the join that it has begun.
-	my $has_joined = $cluster->look($machine, 'SELECT node_name FROM quorum.status') eq $machine->name;
-	local $cluster->{form} = $has_joined ? 'quorumctl' : $cluster->{form};
+	# quorumctl would give this server settings that the others of a cluster formed in SQL lack.
+	return if $cluster->{form} ne 'sql' && _try_as_replica($cluster, $machine, $cluster->join_command($machine));
 	return _join($cluster, $machine, $change);
 }
 
