@@ -54,7 +54,9 @@ sub restart_with
 like($leader->query(q{SELECT pg_create_logical_replication_slot('feed', 'test_decoding')}, timeout => 120)->{stderr},
 	qr/55000.*updated to version 1\.2/s, 'a cluster slot needs extension 1.2');
 is($leader->sql(slot_names()), '', 'and no WAL is retained before');
-$_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $leader, $second;
+
+# The leader comes last: it then creates the slots' tables on the others, which can deadlock with their update.
+$_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $second, $leader;
 create_slot($leader, 'feed');
 change_setting('quorum.slot_sync_interval', '200ms', members());
 wait_for_result($third, 'SELECT slot_name FROM quorum.slot', 'feed');
