@@ -72,7 +72,7 @@ struct WaitEventSet;
 #define FROM_19_ON(...) __VA_ARGS__
 #endif
 
-/* From 19 on, DDL needs confirmation by the oldest server in the cluster.  Releases up to 1.3 did not ask. */
+/* From 19 on, DDL waits for confirmation by the oldest running server.  Releases up to 1.3 did not ask. */
 #define OLDEST_SERVER_CONFIRMS (PG_VERSION_NUM >= 190000)
 
 /* CleanQuerytext() */

@@ -14,6 +14,7 @@
  *
  * During a major upgrade, only an older server can tell whether a statement uses something that it
  * lacks.  So a member with the oldest version must confirm too, even if it lags or has no vote.
+ * It is not awaited while it is down or has stopped applying, as during the last pg_upgrade.
  *
  * A request can go unanswered: the replica may restart, or find its proposal queue full.  So the
  * writer repeats the request every second, to the nodes that have not confirmed yet.  This also
@@ -79,7 +80,6 @@ typedef struct Confirmation
 	int64		others_ms;		/* how long the others get after the first confirmation */
 	Deadline	others_due;		/* set by the first confirmation */
 	Deadline	replica_due;	/* set while no replica is applying the log */
-	Deadline	oldest_due;		/* the same for the members with the oldest version */
 	LockWait	lock_waits[QUORUM_MAX_MEMBERS]; /* in the order of status.members */
 } Confirmation;
 
@@ -285,11 +285,10 @@ has_fresh_report(const MemberState *member)
 	return known_nodes_find(member->node_id, &node) && known_node_is_fresh(&node);
 }
 
-/* Asks the members with the oldest major version.  Returns whether one of them has yet to confirm. */
+/* Asks the members with the oldest major version.  Returns whether to wait for one of them. */
 static bool
 ask_oldest_servers(Confirmation *confirmation)
 {
-	const MemberState *oldest = NULL;
 	int			version = PG_MAJORVERSION_NUM;
 	bool		can_answer = false;
 
@@ -308,25 +307,12 @@ ask_oldest_servers(Confirmation *confirmation)
 			continue;
 		if (list_member_int(confirmation->confirmed, (int) member->node_id))
 			return false;
-		oldest = member;
 		if (state_of_any(member) <= REPLICA_STOPPED || !has_fresh_report(member))
 			continue;
 		ask(confirmation, member);
 		can_answer = true;
 	}
-	if (oldest == NULL || can_answer)
-		confirmation->oldest_due = NO_DEADLINE;
-	else if (confirmation->oldest_due == NO_DEADLINE)
-		confirmation->oldest_due = deadline_in_ms(STOPPED_MS);
-	else if (deadline_has_passed(confirmation->oldest_due))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" runs PostgreSQL %d, and cannot confirm this transaction",
-						oldest->node_name, version),
-				 errdetail("DDL commits only after a node with the oldest major version has applied it, and no "
-						   "such node is applying the log. Nothing was committed."),
-				 errhint("Start, upgrade or remove that node.")));
-	return oldest != NULL;
+	return can_answer;
 }
 
 static void
@@ -591,7 +577,7 @@ confirm_wait(WriteSetHeader *chunks)
 	/* No request has been sent yet, so every answer comes after this index. */
 	confirmation->next_index = turn_chosen_index() + 1;
 	confirmation->began_us = monotonic_us();
-	confirmation->replica_due = confirmation->oldest_due = NO_DEADLINE;
+	confirmation->replica_due = NO_DEADLINE;
 	open_requests_await_answers();
 	is_confirmed = advance(confirmation);	/* sends the first request */
 	chunks_await(chunks);

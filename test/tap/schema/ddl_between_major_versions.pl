@@ -172,12 +172,24 @@ if ($new->sql('SHOW server_version_num') >= 190000 && $old->sql('SHOW server_ver
 	like($new->query('CREATE TABLE wide (id oid8)')->{stderr}, qr/ERROR: .*old_log_1.*oid8/, 'an older node without a vote refuses too');
 	run_on($new, 'CREATE TABLE narrow (id oid)');
 	$old->stop;
-	$new->refuses('DDL while the older node is down', 'CREATE TABLE wide (id oid8)', '55000', qr/"old_log_1" runs PostgreSQL 1\d, and cannot confirm/);
+	ok($new->query('ALTER TABLE narrow ADD note text')->{ok}, 'DDL commits while the older node is down');
 	$new->sql('INSERT INTO narrow VALUES (1)');
 	$old->start;
 	run_on($new, 'INSERT INTO narrow VALUES (2)');
 	is($old->sql('SELECT count(*) FROM narrow'), 2, 'the older node catches up afterwards');
 }
 assert_equal_definitions($new, 'after the refusals');
+
+# A statement with another meaning there, which nobody could refuse, must not be applied silently.
+if ($new->sql('SHOW server_version_num') >= 190000 && $old->sql('SHOW server_version_num') < 190000)
+{
+	$old->stop;
+	$new->sql('CREATE AGGREGATE tally(*) (SFUNC = int8inc, STYPE = int8, INITCOND = 0, SUPPORT = int8inc_support)');
+	$old->start;
+	QuorumCluster::wait_until('the older node to stop applying', sub { $old->status('last_error') });
+	is($old->sql(q{SET quorum.read_consistency = local; SELECT to_regproc('tally')}), '',
+		'the older node stops at a statement that it missed and cannot run');
+	$cluster->skip_final_comparison('the older node has stopped applying');
+}
 
 done_testing();
