@@ -3,7 +3,7 @@
 # killed.  Every snapshot there and on its physical standby must be a prefix of the log, and in the
 # end all tables and indexes must be right.  The other replica has a logical slot.
 #
-# To add a major version, list it below and in VERSION_IS_TESTED, and run this and
+# To add a major version, raise the limit below and in VERSION_IS_TESTED, and run this and
 # test/tap/tables/parallel_apply_page_locks.pl with assertions.
 # SEED=n repeats a run's choices; SOAK_SECONDS=n makes it longer.
 use strict;

@@ -72,7 +72,7 @@ struct WaitEventSet;
 #define FROM_19_ON(...) __VA_ARGS__
 #endif
 
-/* From 19 on, DDL waits for confirmation by the oldest running server.  Releases up to 1.3 did not ask. */
+/* From 19 on, DDL waits for a member with the oldest version, if one is running.  Release 1.3 did not ask. */
 #define OLDEST_SERVER_CONFIRMS (PG_VERSION_NUM >= 190000)
 
 /* CleanQuerytext() */
