@@ -181,7 +181,7 @@ copy_template(const DatabaseRecord *record)
 	statement->options = lappend(parse_options(record->options),
 								 makeDefElem("template", (Node *) makeString(get_database_name(template)), -1));
 	LockSharedObject(DatabaseRelationId, template, 0, ShareLock);
-	database_end_all_sessions(template);
+	database_end_and_await_sessions(template);
 	database_directories_copy(template, createdb(make_parsestate(NULL), statement));
 	CommandCounterIncrement();
 

@@ -101,6 +101,19 @@ database_end_all_sessions(Oid database)
 	database_end_workers(database);
 }
 
+/* CountOtherDBBackends() counts its sleeps.  In apply, a timer interrupts each of them after a few milliseconds. */
+void
+database_end_and_await_sessions(Oid database)
+{
+	Deadline	deadline = deadline_in_ms(EXIT_TIMEOUT_MS);
+	int			sessions;
+	int			prepared;
+
+	do
+		database_end_all_sessions(database);
+	while (CountOtherDBBackends(database, &sessions, &prepared) && !deadline_has_passed(deadline));
+}
+
 /* The rule of pg_terminate_backend(). */
 static void
 check_may_terminate(const List *pids)

@@ -20,6 +20,9 @@
 extern void database_end_workers(Oid database);
 extern void database_end_all_sessions(Oid database);
 
+/* Also waits for them to exit, as long as PostgreSQL would.  Some may remain. */
+extern void database_end_and_await_sessions(Oid database);
+
 /*
  * On the leader, with the database locked in this mode, which is SHARE for a template.  Waits until
  * its clients have gone and their transactions are applied, and ends our workers.  With `force` it

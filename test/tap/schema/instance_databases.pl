@@ -5,6 +5,8 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use Instance;
+use PostgreSQL::Test::Utils;
+use POSIX ();
 use Test::More;
 use Time::HiRes ();
 use WaitingSession;
@@ -126,6 +128,23 @@ my $reader = occupy($follower, 'a');
 run('CREATE DATABASE b TEMPLATE a', 'a');
 $reader->finish;
 $cluster->all_show_in('b', 'SELECT sum(id) FROM seed', 3, 'the current database can be the template, and a reader elsewhere yields');
+
+# That reader may take a while to exit: here a second, of the five that PostgreSQL allows.
+$reader = occupy($follower, 'a');
+my $reader_pid = $follower->sql(q{SELECT pid FROM pg_stat_activity WHERE datname = 'a' AND wait_event = 'PgSleep'});
+my $log_offset = -s $follower->logfile;
+my $creator = WaitingSession->new($leader);
+kill('STOP', $reader_pid);
+$creator->send('CREATE DATABASE slow TEMPLATE a');
+QuorumCluster::wait_until('SIGTERM to be pending',
+	sub { slurp_file("/proc/$reader_pid/status") =~ /^ShdPnd:.*(\w{4})$/m && hex($1) & (1 << (POSIX::SIGTERM() - 1)) });
+sleep 1;
+kill('CONT', $reader_pid);
+is($creator->outcome, '00000', 'a reader that is slow to exit does not prevent the copy');
+$_->finish foreach $creator, $reader;
+$cluster->wait_applied;
+unlike(slurp_file($follower->logfile, $log_offset), qr/is being accessed by other users/, 'and causes no error on its node');
+run('DROP DATABASE slow');
 
 $leader->refuses('no privilege', 'SET ROLE nobody; CREATE DATABASE x', '42501', qr/permission denied/);
 $leader->refuses('a foreign template', 'SET ROLE app; CREATE DATABASE x TEMPLATE twice', '42501', qr/permission denied to copy/);
