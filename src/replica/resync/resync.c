@@ -272,6 +272,14 @@ resync_note_failure(uint64 index, const ErrorData *error, bool is_transient)
 		node_problem_set_or_clear(PROBLEM_COPY_DIFFERS, existing_copy_stops_apply(error));
 	if (index != failure.index)
 		failure = (Failure) {.index = index, .since_us = monotonic_us()};
+
+	/* The other nodes' reports may be older than the entry. */
+	if (obstacle == NULL && peers.donors.donor_count == 0 && failure.attempts == 0 &&
+		ms_since(failure.since_us) < REPORT_FRESH_MS)
+	{
+		publish("waiting for the other nodes to report this entry", false);
+		return;
+	}
 	if (obstacle == NULL)
 		obstacle = find_obstacle(&peers);
 	if (obstacle != NULL || ms_until_attempt() > 0)

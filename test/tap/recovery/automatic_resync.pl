@@ -226,5 +226,7 @@ insert('glad');
 $cluster->wait_applied;
 SameDatabase::assert_same_schemas('at the end', $cluster->nodes);
 SameDatabase::assert_same_rows('at the end', $cluster->nodes);
+unlike(slurp_file($n3->logfile), qr/Apply is retried every.*\n(?:.*CONTEXT:.*\n)?.*no healthy donor/,
+	'the first failure of an entry never reports a lack of donors, whose reports may be older');
 
 done_testing();
