@@ -101,7 +101,10 @@ database_end_all_sessions(Oid database)
 	database_end_workers(database);
 }
 
-/* CountOtherDBBackends() counts its sleeps.  In apply, a timer interrupts each of them after a few milliseconds. */
+/*
+ * CountOtherDBBackends() gives up after 50 sleeps, however short.  In apply, the timer of lock_checks.c
+ * interrupts each of them, so one call waits for much less than five seconds.
+ */
 void
 database_end_and_await_sessions(Oid database)
 {
