@@ -62,7 +62,7 @@ class Layout:
         if self.slots:
             lines += ['wal_level = logical', 'quorum.cluster_slots = on', 'quorum.slot_sync_interval = 1s']
         if self.setup == 'marked':
-            lines += ['quorum.independent = on']
+            lines += ['quorum.independent = on', 'quorum.read_lease = 500ms']
         if self.few_workers:
             lines += ['max_worker_processes = 9']
         return '\n'.join(lines)

@@ -472,6 +472,15 @@ def partition(nemesis, node):
         host.drop_packets_from([])
 
 
+@fault(interval=1.5, fits=lambda layout: CAN_PARTITION and not layout.plain)
+def delay_links(nemesis, node):
+    """Each node gets the distance of a rack, a zone or a region.  That stays, so the other faults meet it."""
+    delays = [nemesis.rng.choice([0, 1, 5, 15, 40]) for _ in nemesis.cluster.nodes]
+    nemesis.journal.trace(f'FAULT delays the packets to each node by {delays} ms')
+    for each, delay in zip(nemesis.cluster.nodes, delays):
+        each.host.namespace.delay_arrivals(delay)
+
+
 @fault(changes_members=True)
 def switchover(nemesis, node):
     if leader := nemesis.leader_other_than(node):

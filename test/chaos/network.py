@@ -1,11 +1,13 @@
-"""A network namespace for each node, joined by a bridge, so that links can be cut.
+"""A network namespace for each node, joined by a bridge, so that links can be cut or delayed.
 
 Clients use Unix sockets, which no cut affects.  Without the right to make namespaces, all nodes
-listen on loopback and there are no partitions.
+listen on loopback and there are no partitions or delays.
 """
 import os
 import socket
 import subprocess
+import sys
+from pathlib import Path
 
 CAN_PARTITION = os.environ.get('QUORUM_NAMESPACES') == 'yes'
 
@@ -19,13 +21,22 @@ class Namespace:
         self.holder.stdout.readline()
         self.enter = ['nsenter', f'--net=/proc/{self.holder.pid}/ns/net']
         self.ip('link set lo up')
+        self.delayer = None
 
     def ip(self, *commands):
         subprocess.run([*self.enter, 'ip', '-batch', '-'], input='\n'.join(commands), text=True, check=True)
 
+    def delay_arrivals(self, milliseconds):
+        if not self.delayer:
+            self.delayer = subprocess.Popen([*self.enter, sys.executable, Path(__file__).with_name('delay_packets.py')],
+                                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            self.delayer.stdout.readline()
+        print(milliseconds, file=self.delayer.stdin, flush=True)
+
     def close(self):
-        self.holder.kill()
-        self.holder.communicate()
+        for process in filter(None, [self.delayer, self.holder]):
+            process.kill()
+            process.communicate()
 
 
 class Host:
@@ -59,6 +70,9 @@ class Network:
                               f'link set port{number} master hub up')
         namespace.ip(f'address add 10.213.0.{number}/24 dev eth0', 'link set eth0 up')
         return Host(f'10.213.0.{number}', namespace)
+
+    def delayer_pids(self):
+        return [namespace.delayer.pid for namespace in self.namespaces if namespace.delayer]
 
     def close(self):
         for namespace in self.namespaces:

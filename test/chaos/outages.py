@@ -12,7 +12,7 @@ from overload import ELECTION_TIMEOUT, Overload
 from servers import Server
 
 # Ordinary work, or no more than a delay.  These faults and disturbances explain no error of another client.
-HARMLESS = {'cancel', 'terminate', 'peer-role', 'two-phase-commit', 'follower-lease',
+HARMLESS = {'cancel', 'terminate', 'peer-role', 'two-phase-commit', 'follower-lease', 'delay-links',
             'sleep', 'reset-caches', 'cancel-client', 'end-client'}
 
 # Any other fault hits only the node for which it was drawn.

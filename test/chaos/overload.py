@@ -38,6 +38,7 @@ class Overload:
             if then > listed_at + ELECTION_TIMEOUT:
                 listed_at, pids = then, [pid for node in self.episode.cluster.nodes
                                          for pid in node.children('quorum consensus|peer stream')]
+                pids += self.episode.cluster.network.delayer_pids()
             self.episode.ended.wait(_INTERVAL)
             now, threads = time.time(), {name: each for pid in pids for name, each in _read_threads(pid).items()}
             for name in threads.keys() & before.keys():
