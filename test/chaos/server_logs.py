@@ -122,6 +122,7 @@ class ServerLogs:
                   or node in self.failed_starts and EXPECTED.match(f'failed start {summary}')
                   or self.cluster.damaged and EXPECTED.match(f'lost row {summary}')
                   or self._misses_lost_row(node, summary, detail)
+                  or node in self.cluster.may_copy and EXPECTED.match(f'copy {summary}')
                   or node in self.cluster.blocked and EXPECTED.match(f'blocked {summary}')
                   or self.cluster.layout.few_workers and EXPECTED.match(f'few workers {summary}')):
             self.journal.report('log', summary, detail, fatal='is quarantined' in summary)
