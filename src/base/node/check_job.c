@@ -38,6 +38,7 @@ typedef struct CompareSession
 	Latch	   *latch;
 	uint64		nonce;			/* of the entry that it has proposed */
 	CompareState state;
+	int			sqlstate;		/* FAILED: of the apply worker's error */
 	char		message[256];	/* FAILED: why */
 } CompareSession;
 
@@ -403,11 +404,12 @@ compare_session_state(void)
 }
 
 char *
-compare_session_message(void)
+compare_session_error(int *sqlstate)
 {
 	char		message[sizeof(session->message)];
 
 	enter();
+	*sqlstate = session->sqlstate;
 	strlcpy(message, session->message, sizeof(message));
 	leave();
 	return pstrdup(message);
@@ -474,12 +476,13 @@ compare_session_hand_over(uint64 nonce)
 }
 
 void
-compare_session_finish(const char *error_message)
+compare_session_finish(const ErrorData *error)
 {
 	enter();
 	if (session->state == COMPARE_REPAIR)
-		session->state = error_message == NULL ? COMPARE_DONE : COMPARE_FAILED;
-	strlcpy(session->message, error_message ? error_message : "", sizeof(session->message));
+		session->state = error == NULL ? COMPARE_DONE : COMPARE_FAILED;
+	session->sqlstate = error ? error->sqlerrcode : 0;
+	strlcpy(session->message, error ? error->message : "", sizeof(session->message));
 	leave();
 	wake_session();
 }

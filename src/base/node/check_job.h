@@ -105,7 +105,7 @@ extern void check_job_note_skipped(uint64 index, uint64 table_id);
  * Interruptible.
  */
 extern CompareState compare_session_hand_over(uint64 nonce);
-extern void compare_session_finish(const char *error_message);	/* NULL: DONE */
+extern void compare_session_finish(const ErrorData *error);	/* NULL: DONE */
 
 /* ---- check worker ---- */
 
@@ -127,7 +127,7 @@ extern void check_job_release(uint64 index);
 /* 55006 if there is a session already. */
 extern void compare_session_begin(uint64 nonce);
 extern CompareState compare_session_state(void);
-extern char *compare_session_message(void);	/* palloc'd */
+extern char *compare_session_error(int *sqlstate);	/* returns the message, palloc'd */
 extern void compare_session_set(CompareState state);
 extern void compare_session_end(void);
 

@@ -178,7 +178,7 @@ try_repair(uint64 table_id, uint64 nonce, uint64 log_index)
 		row_apply_forget_tables();
 		own_indexes_forget_error();
 		owner_privileges_forget_failed_function();
-		compare_session_finish(error->message);
+		compare_session_finish(error);
 		FreeErrorData(error);
 	}
 	PG_END_TRY();

@@ -29,6 +29,7 @@
 
 #include "base/node/check_job.h"
 #include "base/node/shmem.h"
+#include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "log/entries/writeset.h"
@@ -131,6 +132,8 @@ static void
 await_repair(const char *table_name)
 {
 	CompareState state;
+	int			sqlstate;
+	char	   *message;
 
 	compare_session_set(COMPARE_REPAIR);
 	while ((state = compare_session_state()) == COMPARE_REPAIR)
@@ -139,13 +142,17 @@ await_repair(const char *table_name)
 			report_node_is_out();
 		wait_a_moment(LOOK_INTERVAL_MS, WAIT_TABLE_CHECK);
 	}
-	if (state == COMPARE_FAILED)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("table \"%s\" could not be repaired", table_name),
-				 errdetail_internal("%s", compare_session_message()),
-				 errhint("If an index is the cause, run REINDEX TABLE on this node and retry. Otherwise "
-						 "remove this node and join it again as a new node.")));
+	if (state != COMPARE_FAILED)
+		return;
+	message = compare_session_error(&sqlstate);
+	ereport(ERROR,
+			(errcode(error_is_transient(sqlstate) ? sqlstate : ERRCODE_DATA_CORRUPTED),
+			 errmsg("table \"%s\" could not be repaired", table_name),
+			 errdetail_internal("%s", message),
+			 error_is_transient(sqlstate) ?
+			 errhint("Repeat the call when the cause is gone. The table is unchanged.") :
+			 errhint("If an index is the cause, run REINDEX TABLE on this node and retry. Otherwise "
+					 "remove this node and join it again as a new node.")));
 }
 
 static void

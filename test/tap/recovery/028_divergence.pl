@@ -225,6 +225,27 @@ $cluster->writer($broken)->sql(q{INSERT INTO account (id, owner) VALUES (2001, '
 $cluster->assert_same_digest('account', 'repaired: all copies are the same');
 is(scalar(() = verify($broken, 'account') =~ /\|checked\|\d+\|t$/mg), 3, 'repaired: they match');
 
+# ---- A repair that fails for a passing reason does not report corruption, and can be repeated.
+{
+	my $primary = $cluster->wait_for_leader;
+	my ($follower) = $cluster->followers;
+	$_->sql(q{CREATE FUNCTION may_cancel(id int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN
+			PERFORM pg_cancel_backend(pg_backend_pid()), pg_sleep(60) FROM pg_stat_file('cancel', true) WHERE size >= 0;
+			RETURN id; END$$})
+	  foreach $cluster->replicates_database ? $primary : $cluster->nodes;
+	$primary->sql(q{CREATE TABLE note (id int PRIMARY KEY, v text); CREATE INDEX ON note (may_cancel(id));
+		INSERT INTO note VALUES (1, 'the right text')});
+	$primary->replicate('note');
+	$cluster->wait_applied;
+	damage($follower, 'note', 'the right text' => 'the wrong text');
+	verify($primary, 'note');
+	quarantined($follower, 'note');
+	append_to_file($follower->data_dir . '/cancel', '');
+	$follower->refuses('a repair whose apply worker is canceled', q{SELECT quorum.repair('note')}, '57014', qr/HINT: +Repeat/);
+	unlink($follower->data_dir . '/cancel');
+	is($follower->sql(q{SELECT removed_rows, copied_rows FROM quorum.repair('note')}, timeout => 120), '1|1', 'succeeds later');
+}
+
 # ---- damaged_keys_and_missing_rows_are_repaired: no index leads to them
 my ($second) = grep { $_ != $cluster->wait_for_leader } $cluster->nodes;
 my $committed = 0x0902;    # HEAP_HASVARWIDTH, HEAP_XMIN_COMMITTED, HEAP_XMAX_INVALID
