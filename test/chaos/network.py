@@ -30,7 +30,8 @@ class Namespace:
         if not self.delayer:
             self.delayer = subprocess.Popen([*self.enter, sys.executable, Path(__file__).with_name('delay_packets.py')],
                                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-            self.delayer.stdout.readline()
+            if not self.delayer.stdout.readline():
+                raise RuntimeError('delay_packets.py has not started; it needs iptables and the target NFQUEUE')
         print(milliseconds, file=self.delayer.stdin, flush=True)
 
     def close(self):
