@@ -209,9 +209,11 @@ late_barrier_query(QueryDesc *query)
 	{
 		/*
 		 * This is the last chance to renew the snapshot for the STABLE functions that it calls.  A
-		 * plain INSERT waits too, because its caller may catch a unique violation.
+		 * plain INSERT waits too, because its caller may catch a unique violation, and so does a catalog
+		 * query about a replicated table.
 		 */
-		if (can_be_renewed && (plan_inserts_replicated_rows(plan) || plan_shares_snapshot(plan)) &&
+		if (can_be_renewed &&
+			(plan_inserts_replicated_rows(plan) || plan_names_replicated_table(plan) || plan_shares_snapshot(plan)) &&
 			late_barrier_try())
 			renew_after_wait(query);
 		return;

@@ -51,7 +51,10 @@ extern bool plan_inserts_replicated_rows(const PlannedStmt *plan);
 /* In itself, not in a function or trigger. */
 extern bool plan_reads_replicated_table(const PlannedStmt *plan);
 
-/* Also as the target of a plain INSERT. */
+/*
+ * Also as the target of a plain INSERT, or by its OID alone, as a catalog query does.  In a custom plan,
+ * any parameter with that OID counts.
+ */
 extern bool plan_names_replicated_table(const PlannedStmt *plan);
 
 /* Does a utility statement read one?  What it runs through the executor is looked at there. */

@@ -196,23 +196,6 @@ is_plain_insert(const PlannedStmt *plan)
 		((ModifyTable *) plan->planTree)->onConflictAction == ONCONFLICT_NONE;
 }
 
-static bool
-insert_reads_replicated_table(const PlannedStmt *plan)
-{
-	ListCell   *cell;
-	int			index = 0;
-
-	foreach(cell, plan->rtable)
-	{
-		RangeTblEntry *entry = lfirst_node(RangeTblEntry, cell);
-
-		index++;
-		if (entry->rtekind == RTE_RELATION && !IS_RESULT_RELATION(plan, index) && relation_is_shared(entry->relid))
-			return true;
-	}
-	return false;
-}
-
 /*
  * The plan names no replicated table, but a migration can change its result all the same: it has a
  * partitioned table whose partitions were all pruned, a materialized view, or nothing but views.  A
@@ -254,7 +237,20 @@ plan_names_replicated_table(const PlannedStmt *plan)
 pg_attribute_hot bool
 plan_reads_replicated_table(const PlannedStmt *plan)
 {
-	return is_plain_insert(plan) ? insert_reads_replicated_table(plan) : plan_names_replicated_table(plan);
+	bool		reads_target = !is_plain_insert(plan);
+	ListCell   *cell;
+	int			index = 0;
+
+	foreach(cell, plan->rtable)
+	{
+		RangeTblEntry *entry = lfirst_node(RangeTblEntry, cell);
+
+		index++;
+		if (entry->rtekind == RTE_RELATION && (reads_target || !IS_RESULT_RELATION(plan, index)) &&
+			relation_is_shared(entry->relid))
+			return true;
+	}
+	return false;
 }
 
 static bool
@@ -340,7 +336,7 @@ query_read_scope(const QueryDesc *query)
 	if (calls_user_function(plan) || plan_fires_reading_trigger(plan) ||
 		plan_uses_replicated_large_objects(plan))
 		return READS_TABLES;
-	if (!plan_reads_replicated_table(plan))
+	if (!(is_plain_insert(plan) ? plan_reads_replicated_table(plan) : plan_names_replicated_table(plan)))
 		return !is_plain_insert(plan) && depends_on_replicated_definition(plan) ? READS_TABLES : READS_NOTHING;
 	return point_write_has_shape(plan) ? READS_WRITTEN_ROW : READS_TABLES;
 }

@@ -1,4 +1,4 @@
-# Tier: extra
+# Tier: extra; also pg18
 # Beside marked tables, local work needs no quorum, and plain local work never waits.  Code that reaches a marked table after all never reads
 # stale rows.  A local foreign key to a marked table draws a warning, and its orphans are reported.
 use strict;
@@ -49,6 +49,8 @@ $node->sql(qq{
 	CREATE CONSTRAINT TRIGGER later AFTER INSERT ON deferring INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION copy_row();
 
 	CREATE FUNCTION mislabeled(int) RETURNS int LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE AS 'BEGIN RETURN ($one); END';
+	CREATE FUNCTION columns_of(wanted oid) RETURNS int LANGUAGE plpgsql IMMUTABLE
+		AS 'BEGIN RETURN (SELECT relnatts FROM pg_class WHERE oid = wanted); END';
 	CREATE FUNCTION operand(int) RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN stable_read(); END';
 	CREATE OPERATOR ### (FUNCTION = operand, RIGHTARG = int);
 	CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN ### 1; END'});
@@ -95,14 +97,19 @@ sub local_work_succeeds
 	}
 	is($node->sql(q{UPDATE child SET note = 'x'; INSERT INTO child VALUES (NULL); SELECT perhaps(false)}, timeout => 60), -1,
 		"$state: so does code that could reach a marked table, but does not");
+
+	# The table's OID becomes a constant in the functions' plans; for those in SQL, from PostgreSQL 18 on.
+	is($node->sql(q{SELECT columns_of(oid), obj_description(oid, 'pg_class'), quorum.table_shape(oid) ~ 'PRIMARY KEY'
+			FROM pg_class WHERE relname = 'marked'}, timeout => 60), '4||t', "$state: so do functions that describe a marked table");
 	return;
 }
 
 # Runs the statements on a node that lacks the last write until they wait.  Returns the last row, or the SQLSTATE.
 sub run_behind
 {
-	my ($session, $sql) = @_;
+	my ($session, $sql, $migration) = @_;
 	fall_behind();
+	$leader->sql($migration) if defined $migration;
 	$session->send($sql =~ s/WRITTEN/$written/gr);
 	my $waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND "
 	  . $session->backend_pid . ' IN (pid, leader_pid)';
@@ -150,6 +157,11 @@ foreach my $sql (
 {
 	is(run_behind($session, $sql), $written, $sql) or diag($session->error);
 }
+
+$node->sql(q{CREATE FUNCTION has_default() RETURNS bool LANGUAGE plpgsql
+	AS $$BEGIN RETURN EXISTS (SELECT FROM pg_attrdef WHERE adrelid = 'marked'::regclass); END$$});
+is(run_behind($session, 'SELECT has_default()', 'ALTER TABLE marked ALTER n SET DEFAULT 0'), 't',
+	'a VOLATILE function that looks a marked table up in the catalogs sees the last migration');
 
 $session->run('BEGIN; DECLARE c CURSOR FOR SELECT stable_read()');
 $leader->sql('UPDATE marked SET n = -1 WHERE id = 1');
