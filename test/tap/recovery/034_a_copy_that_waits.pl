@@ -37,7 +37,7 @@ sub start_join
 
 sub held_snapshots
 {
-	return join(',', map { $_->sql(q{SELECT coalesce(string_agg(pid::text, ' '), '-') FROM pg_stat_activity WHERE state LIKE 'idle in transaction%' AND query LIKE 'sending the replicated tables%'}) } @others);
+	return join(',', map { $_->sql(q{SELECT coalesce(string_agg(pid::text, ' '), '-') FROM pg_stat_activity WHERE state LIKE 'idle in transaction%' AND usename = 'quorum_link' AND backend_xmin IS NOT NULL}) } @others);
 }
 
 # ---- what holds a lock here that nobody takes away
@@ -47,7 +47,8 @@ my $join = start_join();
 QuorumCluster::wait_until('the copy to wait for the lock', sub { $victim->query(
 	q{SELECT count(*) FROM pg_locks WHERE NOT granted AND mode = 'AccessExclusiveLock'})->{rows} eq '1' }, 60);
 note('waits, with status ' . ($victim->query('SELECT role, coalesce(last_error, $$-$$), (SELECT phase FROM quorum.snapshot_progress) FROM quorum.status')->{rows}));
-my $held = held_snapshots();
+my $held;
+QuorumCluster::wait_until('the donor to have sent its rows', sub { ($held = held_snapshots()) =~ /\d/ }, 15);
 like($held, qr/^(?:\d+,-|-,\d+)$/, 'with a donor that waits for it');
 ok($cluster->writer($others[0])->query(q{INSERT INTO main VALUES (5000, 'meanwhile')}, timeout => 20)->{ok}, 'the cluster goes on');
 is($others[0]->sql("SELECT voters FROM quorum.status"), '2', 'with the voters that it had');

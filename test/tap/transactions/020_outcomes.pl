@@ -93,8 +93,10 @@ sub lost_proposal
 sub heal
 {
 	$cluster->heal;
-	$cluster->wait_for_leader;
 	$cluster->wait_applied;
+
+	# A node can hear the leader before its own links are back, and outcome() may have to write to the log.
+	QuorumCluster::wait_until('the node to accept writes', sub { $follower->sql('SELECT quorum.is_writer()') eq 't' });
 	return;
 }
 

@@ -25,8 +25,9 @@ my $objects = qq{
 	CREATE VIEW shown AS $read;
 	CREATE FUNCTION volatile_read() RETURNS int LANGUAGE plpgsql PARALLEL SAFE
 		AS 'BEGIN PERFORM FROM one; RETURN ($read); END';
+	-- From PostgreSQL 17 on, a materialized view calls it with a restricted search_path.
 	CREATE FUNCTION stable_read() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE
-		AS 'BEGIN PERFORM FROM one; RETURN ($read); END';
+		AS 'BEGIN PERFORM FROM public.one; RETURN (SELECT n FROM public.t); END';
 	CREATE FUNCTION sql_read() RETURNS int LANGUAGE sql STABLE AS 'TABLE one; $read';
 	CREATE FUNCTION loop_read() RETURNS int LANGUAGE plpgsql STABLE
 		AS 'DECLARE r int; BEGIN FOR r IN $read LOOP RETURN r; END LOOP; END';
