@@ -9,6 +9,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
+#include "base/util/owner_privileges.h"
 
 bool		quorum_cluster_slots = false;
 
@@ -61,4 +62,10 @@ relation_has_replicated_schema(Oid relid)
 {
 	(void) relid;
 	return false;
+}
+
+Oid
+owner_privileges_failed_function(void)
+{
+	return InvalidOid;
 }
