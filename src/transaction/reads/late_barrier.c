@@ -209,8 +209,8 @@ late_barrier_query(QueryDesc *query)
 	{
 		/*
 		 * This is the last chance to renew the snapshot for the STABLE functions that it calls.  A
-		 * plain INSERT waits too, because its caller may catch a unique violation, and so does a catalog
-		 * query about a replicated table.
+		 * plain INSERT waits too, because its caller may catch a unique violation.  So does a catalog
+		 * query that has a replicated table's OID, so that it sees the latest migration.
 		 */
 		if (can_be_renewed &&
 			(plan_inserts_replicated_rows(plan) || plan_names_replicated_table(plan) || plan_shares_snapshot(plan)) &&
