@@ -73,6 +73,8 @@
 	"it would replace the rows of a quarantined table, and the majority can be wrong. " \
 	"Save those rows, and call quorum.resync()"
 
+#define DONOR_LAG_TIMEOUT_MS 10000
+#define DONOR_LAG_POLL_MS 100
 #define SLOT_TIMEOUT_MS 5000
 #define MEGABYTE ((int64) 1024 * 1024)
 
@@ -411,6 +413,20 @@ check_host_of_tagged_databases(void)
 	}
 }
 
+/* A request may come just after the entry has failed here, before a healthy donor has applied or reported it. */
+static void
+await_lagging_donor(uint32 named_donor)
+{
+	Deadline	deadline = deadline_in_ms(DONOR_LAG_TIMEOUT_MS);
+
+	while (survey_peers(failure.index, named_donor).donors.donor_count == 0 && resync_has_donor(named_donor))
+	{
+		publish(psprintf("requested resync waits for a donor to apply log index " UINT64_FORMAT, failure.index), false);
+		if (!wait_until(deadline, DONOR_LAG_POLL_MS, WAIT_OTHER_NODE))
+			return;
+	}
+}
+
 bool
 resync_run(void)
 {
@@ -422,7 +438,10 @@ resync_run(void)
 	/* A request cannot be withdrawn, so one that the caller has seen never turns into an automatic resync. */
 	Assert(runs_request || failure.is_due || instance_copy_is_pending());
 	if (runs_request)
+	{
 		request = resync_request_get();
+		await_lagging_donor(request.donor_id);
+	}
 	else if (!instance_copy_is_pending())
 	{
 		check_host();

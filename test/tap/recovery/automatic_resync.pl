@@ -11,6 +11,7 @@ use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use SameDatabase;
 use Test::More;
+use WaitingSession;
 
 FinalChecks::expect_automatic_resync();
 my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.check_interval = 0\nallow_in_place_tablespaces = on\n");
@@ -221,7 +222,23 @@ is($n3->query('SELECT quorum.resync()')->{sqlstate}, '2BP01', 'quorum.resync() d
 is($n3->sql(q{SET quorum.read_consistency = local; SELECT to_regclass('moods')}), 'moods', 'the failed attempts have changed nothing');
 $n3->sql('SELECT quorum.resync(drop_local_objects => true)');
 is($n3->status('last_error IS NULL AND resync_status IS NULL'), 't', 'unless it is told to; then apply resumes');
-is(copies($n3), 2, 'the node was copied twice in all');
+is(copies($n3), 2, 'the node was copied twice so far');
+
+# ---- a request just after the failure, before the donor has applied the entry
+
+$cluster->wait_applied;
+my $blocker = WaitingSession->new($n2);    # n2 still has the long quorum.lock_grace_period
+$blocker->run('BEGIN; LOCK TABLE person IN SHARE MODE');
+stop_apply($n3);
+says($n3, qr/^no automatic resync: quorum\.resync_after is 0/, 'n3 stops at an entry that n2 has yet to apply');
+my $requester = WaitingSession->new($n3);
+$requester->send(q{SELECT quorum.resync('n2')});
+QuorumCluster::wait_until('the request to wait or end',
+	sub { $requester->is_done || $n3->status(q{resync_status LIKE 'requested resync waits%' IS TRUE}) eq 't' });
+$blocker->finish;
+is($requester->outcome(120), '00000', 'a requested resync waits for a donor that only lags') or diag($requester->error);
+$requester->finish;
+
 insert('glad');
 $cluster->wait_applied;
 SameDatabase::assert_same_schemas('at the end', $cluster->nodes);

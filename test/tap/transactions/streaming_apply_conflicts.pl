@@ -95,7 +95,7 @@ QuorumCluster::wait_until('the request', sub {
 $far->sql('SELECT pg_cancel_backend(' . $far->worker_pid('apply') . ')');
 $far->wait_for_log(qr/canceling statement due to user request/, $offset);
 $holder->finish;
-is($requester->outcome(120), '00000', 'a resync that is requested then succeeds');
+is($requester->outcome(120), '00000', 'a resync that is requested then succeeds') or diag($requester->error);
 $requester->finish;
 like(slurp_file($far->logfile, $offset), qr/\A(?:(?!copying the replicated tables).)*$performed_ahead/s,
 	'and begins only after that worker has committed');
