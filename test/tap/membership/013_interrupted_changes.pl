@@ -55,6 +55,13 @@ foreach my $node (grep { $_->is_awake } $cluster->nodes)
 {
 	isnt(state_of($node, 'half'), 'active', $node->name . ' does not take half a table for a whole one');
 }
+if (!$cluster->is_whole_server)
+{
+	QuorumCluster::wait_until('a worker to have created the table', sub {
+		$new->sql(q{SELECT count(backend_xid) FROM pg_stat_activity WHERE backend_type = 'quorum ahead'}) > 0 });
+	is($new->query(q{SET lock_timeout = '20s'; BEGIN; CREATE TABLE half (id int); ROLLBACK}, timeout => 60)->{stderr}, '',
+		'the worker that applied the copy soon gives way to a session that needs its locks');
+}
 $leader->start;
 $cluster->wait_applied;
 is($leader->sql('SELECT count(*) FROM half'), $rows, 'the table has all its rows where they come from');

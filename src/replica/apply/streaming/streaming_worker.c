@@ -15,7 +15,7 @@
  *
  * A transaction that has not begun its COMMIT may stay open for any time.  Until then the worker
  * exits if another process waits for it.  Later it exits if its transaction falls silent while others
- * wait for a worker slot.
+ * wait for a worker slot or, unless it has confirmed the transaction, for its locks.
  *
  * Must never commit out of commit order, or commit anything but the entry's own changes.
  *
@@ -74,12 +74,11 @@
  * waiting for this worker's locks.
  */
 #define TIMEOUT_MS 30000
-#define SILENCE_MS 5000			/* the limit while others wait for a worker slot */
+#define SILENCE_MS 5000			/* the limit while others wait for its slot or its locks */
 #define INITIAL_CHUNKS 64
 
-/* Before COMMIT: how often to look for processes that wait for this one, and how long to wait for a lock. */
-#define YIELD_CHECK_MS 200
-#define EARLY_LOCK_TIMEOUT_MS 1000
+#define YIELD_CHECK_MS 200		/* how often to look for processes that wait for this one */
+#define EARLY_LOCK_TIMEOUT_MS 1000	/* how long to wait for a lock before COMMIT */
 
 typedef struct StreamedTransaction
 {
@@ -145,28 +144,41 @@ must_yield(void)
 }
 
 static void
-yield_if_blocking(void)
+abandon_if_blocking(const char *why)
 {
 	MemoryContext old_context;
 
-	if (!must_yield() || !interval_is_due(&streamed.next_yield_check, YIELD_CHECK_MS))
+	if (!interval_is_due(&streamed.next_yield_check, YIELD_CHECK_MS))
 		return;
 	old_context = MemoryContextSwitchTo(streamed.context);
 	if (is_blocking_others())
-		abandon("another process waits for its locks; it starts over at COMMIT");
+		abandon(why);
 	MemoryContextSwitchTo(old_context);
 	MemoryContextReset(streamed.context);
+}
+
+static void
+yield_if_blocking(void)
+{
+	if (must_yield())
+		abandon_if_blocking("another process waits for its locks; it starts over at COMMIT");
 }
 
 /*
  * A writer that waits for the replicas shows in the log every second.  One that is silent is gone, or
  * waits for a lock.  The holder of that lock may in turn wait for this worker's slot, and no deadlock
  * detector sees that.  Silence counts only once this node has applied what was chosen by then.
+ *
+ * A worker that has confirmed keeps its locks, so that no local change can contradict its answer.
  */
 static void
 yield_if_silent(void)
 {
-	if (!streaming_has_queue() || ms_until(streamed.next_chunk_due) > TIMEOUT_MS - SILENCE_MS)
+	bool		is_silent = ms_until(streamed.next_chunk_due) <= TIMEOUT_MS - SILENCE_MS;
+
+	if (is_silent && !streamed.has_confirmed && streamed.next_index > turn_chosen_index())
+		abandon_if_blocking("its origin is silent, and another process waits for its locks");
+	if (!is_silent || !streaming_has_queue())
 		streamed.silence_index = 0;
 	else if (streamed.silence_index == 0)
 		streamed.silence_index = turn_chosen_index() + 1;
@@ -550,7 +562,7 @@ run(void)
 			streaming_report_applied(streamed.next_index - 1);	/* everything received so far */
 		if (streamed.next_index > turn_applied_index() && streaming_entry_index() == 0)
 			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-							 must_yield() ? YIELD_CHECK_MS : TIMEOUT_MS, quorum_wait(WAIT_APPLY_MAIN));
+							 YIELD_CHECK_MS, quorum_wait(WAIT_APPLY_MAIN));
 	}
 
 	/* The final entry may have been handed over before this process had seen the last chunks. */
