@@ -3,6 +3,7 @@
 Clients use Unix sockets, which no cut affects.  Without the right to make namespaces, all nodes
 listen on loopback and there are no partitions or delays.
 """
+import collections
 import os
 import socket
 import subprocess
@@ -10,6 +11,8 @@ import sys
 from pathlib import Path
 
 CAN_PARTITION = os.environ.get('QUORUM_NAMESPACES') == 'yes'
+
+_recent_ports = collections.deque(maxlen=100)     # more than one seed uses
 
 
 class Namespace:
@@ -40,13 +43,22 @@ class Namespace:
             process.communicate()
 
 
+def _free_port():
+    """A server in another namespace leaves its port free here, but the port also names its Unix socket."""
+    while True:
+        with socket.socket() as probe:
+            probe.bind(('127.0.0.1', 0))
+            port = probe.getsockname()[1]
+        if port not in _recent_ports:
+            _recent_ports.append(port)
+            return port
+
+
 class Host:
     def __init__(self, address='127.0.0.1', namespace=None):
         self.address, self.namespace = address, namespace
         self.enter = namespace.enter if namespace else []
-        with socket.socket() as probe:
-            probe.bind(('127.0.0.1', 0))
-            self.port = probe.getsockname()[1]
+        self.port = _free_port()
 
     def drop_packets_from(self, hosts):
         drops = ''.join(f'ip saddr {host.address} drop\n' for host in hosts)
