@@ -28,6 +28,7 @@
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
+#include "utils/timeout.h"
 #include "utils/wait_event.h"
 
 #include "base/catalog/instance.h"
@@ -272,14 +273,17 @@ defer_interrupt(void)
 }
 
 /*
- * A cancel that was put off has come too late, and must not make a committed transaction look
- * failed.  But a statement that commits and goes on, such as a procedure, still has to stop.
+ * A cancel or statement timeout that is still pending has come too late, whether or not the wait saw
+ * it, and must not make a committed transaction look failed.  The server would report a timeout even
+ * in an idle session.  But a statement that commits and goes on, such as a procedure, still has to stop.
  */
 static void
-forget_deferred_cancel(void)
+forget_late_cancel(void)
 {
-	if (gate.interrupted_at != 0 && ActivePortal == NULL && MyBackendType == B_BACKEND)
-		QueryCancelPending = false;
+	if (ActivePortal != NULL || MyBackendType != B_BACKEND)
+		return;
+	QueryCancelPending = false;
+	(void) get_timeout_indicator(STATEMENT_TIMEOUT, true);
 }
 
 /* Cancel and terminate while nothing has left this instance are plain ones: the caller's CHECK_FOR_INTERRUPTS raises them. */
@@ -774,7 +778,7 @@ at_commit(void)
 		position_at_commit();
 		proposal_finish(gate.slot);
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.transactions_committed, 1);
-		forget_deferred_cancel();
+		forget_late_cancel();
 		leave();
 		log_slow_commit();
 		service_changes_committed(position_last_committed());

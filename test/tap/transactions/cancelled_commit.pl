@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use Instance;
+use PowerLoss;
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
@@ -96,6 +97,14 @@ is($client->outcome . $client->error, '00000', 'cancel: the COMMIT succeeds, and
 bystander_gets('00000', 'cancel: the bystander commits');
 $leader->sql('ALTER DATABASE shop RESET log_min_duration_statement');
 
+# If the verdict is there at the first look, the wait does not see a timeout that ran out as it began.
+$client = WaitingSession->new($leader, dbname => 'shop');
+$client->run(q{LOAD '} . PowerLoss::build_module('late_timeout') . q{'; BEGIN; INSERT INTO hit VALUES (6)});
+$client->send('COMMIT');
+is($client->outcome . $client->error, '00000', 'late timeout: the COMMIT succeeds');
+$client->send('SELECT 1');
+is($client->outcome . $client->error, '00000', 'late timeout: no error follows');
+
 $client = propose('BEGIN; INSERT INTO hit VALUES (2)', 'COMMIT');
 signal('pg_terminate_backend', $client);
 still_waits($client, 0.2, 'termination');
@@ -133,6 +142,6 @@ is($client->outcome, '08007', 'without a verdict, the wait is bounded');
 kill('CONT', @workers);
 bystander_gets('40001', 'and the term then ends');
 
-$cluster->all_show_in('shop', q{SELECT string_agg(n::text, ' ' ORDER BY n) FROM hit}, '0 1 2 3 4 5',
+$cluster->all_show_in('shop', q{SELECT string_agg(n::text, ' ' ORDER BY n) FROM hit}, '0 1 2 3 4 5 6',
 	'every proposed transaction took effect once');
 done_testing();
