@@ -514,6 +514,9 @@ sub digest
 		repeated => 1);
 }
 
+# $node->load_connstr($database): for clients that $cluster->kill_load() will end.
+sub load_connstr { my ($self, $database) = @_; return $self->connstr($database) . ' application_name=load'; }
+
 # $node->session: a psql that stays connected (PostgreSQL::Test::BackgroundPsql); errors don't end it.
 sub session
 {
@@ -834,6 +837,19 @@ sub wait_applied
 			120);
 	}
 	return $chosen;
+}
+
+# $cluster->kill_load(@runs): a killed client's last statement can still commit, so this waits for the sessions to end.
+sub kill_load
+{
+	my ($self, @runs) = @_;
+	$_->kill_kill(grace => 1) foreach @runs;
+	foreach my $node ($self->awake_nodes)
+	{
+		wait_until('the sessions of the load to end on ' . $node->name,
+			sub { ($node->query(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'load'})->{rows} // '') eq '0' }, 60);
+	}
+	return;
 }
 
 # The answer of each awake node to a query, after all have applied what is chosen.

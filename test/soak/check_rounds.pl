@@ -52,7 +52,7 @@ sub load_on
 	$load{ $node->name }->finish if $load{ $node->name } && !$load{ $node->name }->pumpable;
 	return if $load{ $node->name } && $load{ $node->name }->pumpable;
 	$load{ $node->name } = IPC::Run::start(
-		[ 'pgbench', '-n', '-f', $script, '-c', 3, '-T', 3600, '--max-tries=100', $node->connstr('postgres') ],
+		[ 'pgbench', '-n', '-f', $script, '-c', 3, '-T', 3600, '--max-tries=100', $node->load_connstr('postgres') ],
 		'<', '/dev/null', '>', '/dev/null', '2>', "$PostgreSQL::Test::Utils::tmp_check/log/load_" . $node->name);
 	return;
 }
@@ -76,7 +76,7 @@ foreach my $round (1 .. $rounds)
 	usleep(1_500_000);
 	ok(all_clean(), "round $round: nothing is said to differ") or last;
 }
-foreach my $name (keys %load) { $load{$name}->kill_kill; }
+$cluster->kill_load(values %load);
 QuorumCluster::wait_until('all nodes', sub { scalar($cluster->awake_nodes) == 3 }, 60);
 $cluster->assert_same_digest($_) foreach 'account', 'event';
 $leader = $cluster->wait_for_leader;

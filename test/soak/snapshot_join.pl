@@ -42,7 +42,7 @@ note(sprintf('%d rows in 4 tables, %d MB with their indexes', 4 * $rows, $size))
 my $file = "$PostgreSQL::Test::Utils::tmp_check/snapshot_join.sql";
 PostgreSQL::Test::Utils::append_to_file($file, "\\set id random(1, $rows)\nUPDATE t1 SET k = k + 1 WHERE id = :id;\nUPDATE t2 SET k = k + 1 WHERE id = :id;\n");
 my ($output, $errors) = ('', '');
-my $load = IPC::Run::start([ 'pgbench', '-n', '-c', 4, '-j', 1, '-T', 3600, '--max-tries=100', '-f', $file, $leader->connstr('postgres') ],
+my $load = IPC::Run::start([ 'pgbench', '-n', '-c', 4, '-j', 1, '-T', 3600, '--max-tries=100', '-f', $file, $leader->load_connstr('postgres') ],
 	'<', '/dev/null', '>', \$output, '2>', \$errors);
 
 sub committed { return $leader->sql('SELECT transactions_committed FROM quorum.stats'); }
@@ -123,7 +123,7 @@ note(@done && $done[3] > 0
 	: 'the copy had ended before the last kill');
 note(sprintf('load while it went on: %.0f transactions/s', $tps_during));
 note(sprintf('load afterwards: %.0f transactions/s', throughput_during(sub { sleep(5); })));
-$load->kill_kill(grace => 1);
+$cluster->kill_load($load);
 $cluster->wait_applied($cluster->nodes);
 delete $joiner->{outside};
 foreach my $t (1 .. 4)

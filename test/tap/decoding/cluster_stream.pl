@@ -77,7 +77,7 @@ sub read_from
 # ---- a new slot beside writers: its snapshot and the stream of another node fit together
 my $script = $n1->basedir . '/insert.sql';
 append_to_file($script, "INSERT INTO t (id) VALUES (DEFAULT), (DEFAULT);\n");
-my $writers = IPC::Run::start([ 'pgbench', '-n', '-c', 4, '-R', 300, '-T', 600, '-f', $script, $n1->connstr('postgres') ],
+my $writers = IPC::Run::start([ 'pgbench', '-n', '-c', 4, '-R', 300, '-T', 600, '-f', $script, $n1->load_connstr('postgres') ],
 	'<', '/dev/null', '>', '/dev/null', '2>&1');
 QuorumCluster::wait_until('the writers', sub { $n1->sql('SELECT count(*) FROM t') > 0 });
 my %slots = (on_writer => { node => $n1 }, on_replica => { node => $n2 });
@@ -90,9 +90,7 @@ foreach my $name (sort keys %slots)
 		"BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$snapshot'; TABLE t")) ];
 	$reader->close;
 }
-$writers->kill_kill;
-QuorumCluster::wait_until('the writers to end',
-	sub { $n1->sql(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'}) == 0 });
+$cluster->kill_load($writers);
 $n2->sql(q{SELECT pg_create_logical_replication_slot('for_pgoutput', 'pgoutput')});
 my $last = insert();
 wait_for_slot($_, $cluster->nodes) foreach 'for_pgoutput', keys %slots;

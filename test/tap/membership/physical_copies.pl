@@ -69,7 +69,7 @@ subtest 'rebuilds under load' => sub {
 	my @load = map {
 		PostgreSQL::Test::Utils::append_to_file("$folder/$_", $scripts{$_});
 		IPC::Run::start([ 'pgbench', '-n', '-T', 36000, '-f', "$folder/$_", ($_ eq 'small' ? ('-c', 8, '-R', 300) : ()),
-				$leader->connstr('postgres') . ' application_name=pgbench' ], '>', '/dev/null', '2>', \$errors)
+				$leader->load_connstr('postgres') ], '>', '/dev/null', '2>', \$errors)
 	} sort keys %scripts;
 
 	foreach my $round (1 .. $rounds)
@@ -96,9 +96,7 @@ subtest 'rebuilds under load' => sub {
 	}
 	$_->pump_nb foreach @load;
 	is($errors, '', 'no client has seen an error');
-	$_->kill_kill foreach @load;
-	QuorumCluster::wait_until('the clients to end',
-		sub { $leader->sql(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'}) == 0 });
+	$cluster->kill_load(@load);
 	$cluster->assert_same_digest($_) foreach 'account', 'history', 'bulk';
 	is($leader->sql('SELECT DISTINCT outcome FROM quorum.verify_schema()', timeout => 120), 'equal', 'and so are the definitions');
 

@@ -108,7 +108,7 @@ UPDATE partman.part_config SET premake = premake % 4 + 1;
 SQL
 my @writers = map {
 	my $writer = { output => '', errors => '' };
-	$writer->{run} = IPC::Run::start([ 'psql', '-XAtq', '-f', $script, $n2->connstr('postgres') ],
+	$writer->{run} = IPC::Run::start([ 'psql', '-XAtq', '-f', $script, $n2->load_connstr('postgres') ],
 		'<', '/dev/null', '>', \$writer->{output}, '2>', \$writer->{errors});
 	$writer
 } 1 .. 3;
@@ -124,9 +124,7 @@ sub wait_for_more_documents
 wait_for_more_documents();
 $n2->sql('SELECT quorum.replicate_database(discard => true)', timeout => 120);
 wait_for_more_documents();
-$_->{run}->kill_kill foreach @writers;
-QuorumCluster::wait_until('the writers to end',
-	sub { $n2->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ~ '^(INSERT INTO document|UPDATE partman)'}) == 0 });
+$cluster->kill_load(map { $_->{run} } @writers);
 is(join("\n", map { $_->{errors} =~ /(ERROR: .*)/g } @writers), '', 'no writer has failed');
 
 sub assert_whole

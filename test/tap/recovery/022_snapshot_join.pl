@@ -87,9 +87,9 @@ INSERT INTO parent VALUES (1000 + :k, 'q' || :k) ON CONFLICT DO NOTHING;
 UPDATE several SET a = :a, b = 'c' || :a WHERE id = :w;
 SQL
 	my ($output, $errors) = ('', '');
-	my $load = IPC::Run::start([ 'pgbench', '-n', '-c', 2, '-T', 600, '--max-tries=100', '-f', $file, $node->connstr('postgres') ],
+	my $load = IPC::Run::start([ 'pgbench', '-n', '-c', 2, '-T', 600, '--max-tries=100', '-f', $file, $node->load_connstr('postgres') ],
 		'<', '/dev/null', '>', \$output, '2>', \$errors);
-	return sub { $load->kill_kill(grace => 1); };
+	return sub { $cluster->kill_load($load); };
 }
 
 sub pgbench_script

@@ -236,7 +236,7 @@ sub start_load
 	print $handle "\\set id random(90001, 91000)\nUPDATE main SET v = 'load' || :id WHERE id = :id;\nINSERT INTO numbered (v) VALUES ('load');\n";
 	close($handle);
 	my ($output, $errors) = ('', '');
-	return IPC::Run::start([ 'pgbench', '-n', '-c', 1, '-T', 600, '--rate=100', '--max-tries=100', '-f', $file, $node->connstr('postgres') ],
+	return IPC::Run::start([ 'pgbench', '-n', '-c', 1, '-T', 600, '--rate=100', '--max-tries=100', '-f', $file, $node->load_connstr('postgres') ],
 		'<', '/dev/null', '>', \$output, '2>', \$errors);
 }
 
@@ -289,7 +289,7 @@ SQL
 		my $applied = $victim->status('applied_index');
 		return $voter eq 't' && phase($victim) =~ /^(?:done)?$/ && defined $applied && $applied >= $chosen;
 	}, 180, sub { return "up to index $chosen, where its status is " . join(', ', $victim->status('role', 'chosen_index', 'applied_index', q{coalesce(last_error, '')})); });
-	$load->kill_kill(grace => 1);
+	$cluster->kill_load($load);
 	delete $victim->{outside};
 	like(counts_of(log_since($victim, $log_position), 'main'), qr/^7\d{4} rows kept, 2\d{4} copied, 1\d{4} deleted$/, "round $round: only what differed was copied");
 	is_same_everywhere("round $round: after $kills kills");

@@ -31,7 +31,7 @@ sub start_load
 	my ($name, $script, @options) = @_;
 	my $file = "$PostgreSQL::Test::Utils::tmp_check/$name.sql";
 	PostgreSQL::Test::Utils::append_to_file($file, $script) unless -e $file;
-	return IPC::Run::start([ 'pgbench', '-n', '-T', 3600, @options, '-f', $file, $donor->connstr('postgres') ],
+	return IPC::Run::start([ 'pgbench', '-n', '-T', 3600, @options, '-f', $file, $donor->load_connstr('postgres') ],
 		'<', '/dev/null', '>&', '/dev/null');
 }
 
@@ -66,7 +66,7 @@ sub finish_join
 {
 	my ($node, $session, $what, @loads) = @_;
 	wait_for_stage($node, 'false');
-	$_->kill_kill(grace => 1) foreach @loads;
+	$cluster->kill_load(@loads);
 	eval { $session->quit };
 	delete $node->{outside};
 	$donor->sql('UPDATE t1 SET v = v + 1 WHERE id = 2', timeout => 60);

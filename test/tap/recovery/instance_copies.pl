@@ -88,7 +88,7 @@ append_to_file($script, "INSERT INTO events VALUES (1);\n");
 sub start_load
 {
 	return map {
-		IPC::Run::start([ 'pgbench', '-n', '-c', 2, '-R', 100, '-T', 400, '-f', $script, $leader->connstr($_) ],
+		IPC::Run::start([ 'pgbench', '-n', '-c', 2, '-R', 100, '-T', 400, '-f', $script, $leader->load_connstr($_) ],
 			'<', '/dev/null', '>', '/dev/null', '2>', '/dev/null')
 	} @_;
 }
@@ -162,7 +162,7 @@ in($_, 'late', 'SET default_transaction_read_only = off; VACUUM') foreach $leade
 unblock_copy('early');
 $resync->finish;
 is($errors, '', 'quorum.resync() succeeds under load');
-$_->kill_kill foreach @load;
+$cluster->kill_load(@load);
 assert_equal('after quorum.resync()');
 
 like($leader->query(q{BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL ROLE newcomer; SET TRANSACTION SNAPSHOT 'pg_quorum-2-1'},
@@ -266,7 +266,7 @@ like(slurp_file($replica->logfile, $log_start), qr/table public.t: 97 rows kept,
 @load = start_load(qw(late postgres));
 my $n4 = $cluster->add_instance('n4', conf => $conf);
 $cluster->join_node($n4, $leader);
-$_->kill_kill foreach @load;
+$cluster->kill_load(@load);
 assert_equal('after a join by rows');
 $cluster->switch_over($n4);
 is(in($n4, 'born', q{INSERT INTO t (v) VALUES ('from the new node') RETURNING id > 100}), 't', 'the new node can lead, and has the sequences');

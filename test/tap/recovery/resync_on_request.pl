@@ -57,7 +57,7 @@ my $script = "$PostgreSQL::Test::Utils::tmp_check/resync_writer.$$.sql";
 append_to_file($script, "INSERT INTO t (v) VALUES ('w') RETURNING id;\nSELECT FROM pg_sleep(0.01);\n" x 20_000);
 my @writers = map {
 	my $writer = { output => '' };
-	$writer->{run} = IPC::Run::start([ 'psql', '-XAtq', '-f', $script, $_->connstr('postgres') ],
+	$writer->{run} = IPC::Run::start([ 'psql', '-XAtq', '-f', $script, $_->load_connstr('postgres') ],
 		'<', '/dev/null', '>', \$writer->{output}, '2>', '/dev/null');
 	$writer
 } $cluster->is_whole_server ? $leader : $cluster->nodes;
@@ -82,7 +82,7 @@ is($replica->sql('SELECT v FROM t ORDER BY id LIMIT 1'), 'a sound row', 'the dam
 wait_for_more_commits();
 $replica->kill9(all => 1);
 $replica->start;
-$_->{run}->kill_kill foreach @writers;
+$cluster->kill_load(map { $_->{run} } @writers);
 
 $cluster->assert_same_digest('t', 'after a crash the node has the same rows as the others');
 my %stored = map { $_ => 1 } split(/\n/, $replica->sql('SELECT id FROM t'));

@@ -188,7 +188,7 @@ foreach my $number (0 .. $#ways)
 my $count = q{SELECT count(*) FROM booking};
 my @clients = map {
 	IPC::Run::start([ 'pgbench', '-n', '-c', 6, '-T', 3600, @scripts,
-		$leader->connstr('postgres') . " application_name=pgbench options='-c quorum.read_consistency=$_'" ], '>&', '/dev/null')
+		$leader->load_connstr('postgres') . " options='-c quorum.read_consistency=$_'" ], '>&', '/dev/null')
 } 'linearizable', 'local';
 foreach (1 .. $ENV{ROUNDS} || 2)
 {
@@ -196,10 +196,8 @@ foreach (1 .. $ENV{ROUNDS} || 2)
 	QuorumCluster::wait_until('more bookings', sub { $observer->value($count) > $before + 300 });
 	beside_stalled_commit(sub { Time::HiRes::sleep(2.5) });    # the fault, not a wait for anything
 }
-is($observer->value(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'}), 12, 'no client got an error');
-$_->kill_kill foreach @clients;
-QuorumCluster::wait_until('the clients to end',
-	sub { $observer->value(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench'}) == 0 });
+is($observer->value(q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'load'}), 12, 'no client got an error');
+$cluster->kill_load(@clients);
 
 # The checker: each account's bookings are numbered 1, 2, 3, ... on every node.
 my $anomalies = q{
