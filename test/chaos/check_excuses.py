@@ -1,6 +1,7 @@
-"""Checks the rules that excuse the bystander's errors.  One that excused too much would fail no seed."""
+"""Checks the rules that excuse errors.  One that excused too much would fail no seed."""
 from types import SimpleNamespace
 
+from faults import has_only_own_rows
 from outages import Outage, Outages
 from server_logs import ServerLogs
 
@@ -45,7 +46,19 @@ def check_overload():
     assert not history(losses=[(58, 2)]).overload.explain(50, 60)
 
 
+def check_own_rows():
+    own, view = 'table public.own (keep_rows_local() was called) in database app', 'view public.v (declared local)'
+
+    def is_excused(*found):
+        return has_only_own_rows(f'quorumctl: error: only this node has {", ".join(found)}\nquorumctl: hint: Save it.')
+
+    assert is_excused(own)
+    assert not is_excused(view) and not is_excused(own, view) and not is_excused(view, own)
+    assert not is_excused('table public.own (declared local) in database app')
+
+
 if __name__ == '__main__':
     check_faults()
     check_overload()
+    check_own_rows()
     print('ok - faults and overload excuse only the errors that they explain', flush=True)

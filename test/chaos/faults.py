@@ -3,6 +3,7 @@
 Each fault ends by itself: when its function returns, all servers run and all links work.
 """
 import random
+import re
 import signal
 import threading
 import time
@@ -258,13 +259,19 @@ def outlast_retention(nemesis, node):
         node.start()
 
 
+def has_only_own_rows(refusal):
+    """In the set-up server, a node has nothing of its own but the rows that keep_rows_local('own') has left it."""
+    return bool(re.search(r'only this node has table public\.own \(keep_rows_local\(\) was called\)[^,\n]*$',
+                          refusal, re.MULTILINE))
+
+
 def _heal(nemesis, node):
     """Calls quorumctl heal as a timer would.  While other faults make it refuse, the node tries a logical copy."""
     errors, old_identifier = [], node.system_identifier()
 
     def is_back():
         errors.append(node.quorumctl('heal'))
-        if 'only this node has' in (errors[-1] or ''):
+        if 'only this node has' in (errors[-1] or '') and not has_only_own_rows(errors[-1]):
             nemesis.journal.report('local', 'heal finds local data on a node that has none', errors[-1])
         return (errors[-1] is None and not (node.data / 'pgsql_tmp_heal').exists()
                 and node.attempt('SELECT FROM ledger LIMIT 1', 5, nemesis.cluster.database) is not None
@@ -517,8 +524,7 @@ def rebuild(nemesis, node):
     others = [other for other in cluster.nodes if other is not node]
 
     def has_joined():
-        # In this set-up, a node has nothing of its own but the rows of that table.
-        has_own_rows = any('table public.own (' in error for error in errors)
+        has_own_rows = any(map(has_only_own_rows, errors))
         errors.append(cluster.join_clone(node, rng.choice(others), '--rebuild',
                                          *(['--delete-local-data'] if has_own_rows else [])))
         return errors[-1] is None
