@@ -42,8 +42,8 @@ def summary_of(message):
         text += ' for a sequence that may be dropped'
     if re.search(STATEMENT + r'ALTER TABLE t\d SET UNLOGGED', message[0]):
         text += ' for SET UNLOGGED'
-    if re.search(STATEMENT + 'VACUUM FULL', message[0]) and text.startswith('missing chunk'):
-        text += ' for VACUUM FULL'
+    if re.search(STATEMENT + '(VACUUM FULL|CLUSTER|REINDEX)', message[0]) and ' chunk number ' in text:
+        text += ' for a rebuild'
     if re.search(r'STATEMENT:  SELECT quorum.wait_for\(\d+\); COMMIT', message[0]) and 'a member of' in text:
         text += ' after a commit'
     if re.match(r'invalid page in block \d+ of relation "?\S+_fsm\b', message['text']):
