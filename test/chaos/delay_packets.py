@@ -4,6 +4,7 @@ Each line of the input sets the delay, in milliseconds, and the end of the input
 Many kernels of virtual machines lack netem, so this uses a netfilter queue (linux/netfilter/nfnetlink_queue.h).
 """
 import collections
+import errno
 import os
 import select
 import socket
@@ -13,7 +14,7 @@ import sys
 import time
 
 NETLINK_NETFILTER, SOL_NETLINK, NETLINK_NO_ENOBUFS, SO_RCVBUFFORCE = 12, 270, 5, 33
-NLM_F_REQUEST, NF_ACCEPT = 1, 1
+NLM_F_REQUEST, NLMSG_ERROR, NF_ACCEPT = 1, 2, 1
 MSG_PACKET, MSG_CONFIG, MSG_VERDICT_BATCH = 0x300, 0x302, 0x303
 CFG_CMD, CFG_PARAMS, CFG_QUEUE_MAXLEN, CFG_MASK, CFG_FLAGS, VERDICT_HDR = 1, 2, 3, 4, 5, 2
 CMD_BIND, COPY_META, F_GSO = 1, 1, 4
@@ -38,9 +39,15 @@ def open_queue():
 
 
 def receive_packet_id(queue):
-    """The packet's header is the first attribute of a message, and begins with the id."""
+    """The packet's header is the first attribute of a message, and begins with the id.
+
+    Returns None for the answer to a verdict on packets that are gone: a change of the rules empties the queue.
+    """
     message = queue.recv(4096)
-    assert struct.unpack_from('H', message, 4) == (MSG_PACKET,), message
+    kind, error = struct.unpack_from('4xH10xi', message)
+    if (kind, error) == (NLMSG_ERROR, -errno.ENOENT):
+        return None
+    assert kind == MSG_PACKET, message
     return message[24:28]
 
 
@@ -54,8 +61,8 @@ def main():
             if not (lines := os.read(sys.stdin.fileno(), 4096).split()):
                 return
             delay = float(lines[-1]) / 1000
-        if queue in readable:
-            held.append((time.monotonic() + delay, receive_packet_id(queue)))
+        if queue in readable and (packet_id := receive_packet_id(queue)):
+            held.append((time.monotonic() + delay, packet_id))
         last = None
         while held and held[0][0] <= time.monotonic():
             _, last = held.popleft()
