@@ -5,12 +5,16 @@
  * The place is reserved before the worker is registered.  A worker that never starts cannot release
  * it, so a reservation expires.
  *
- * Locks: a private spinlock.
+ * Locks: a private spinlock; ProcArrayLock, in shared mode.
  */
 #include "postgres.h"
 
+#include <signal.h>
+
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
 #include "storage/spin.h"
 
 #include "base/node/database_visit.h"
@@ -25,6 +29,7 @@ typedef struct VisitShared
 	slock_t		mutex;
 	Oid			database;		/* for which the place is reserved, or InvalidOid */
 	Deadline	reserved_until; /* NO_DEADLINE once the visitor runs */
+	int			pid;			/* of the visitor that runs, or 0 */
 	bool		is_scheduled;	/* it is the check worker's visit, which follows */
 	Deadline	shortage_until;
 	DatabaseVisit visit;
@@ -112,10 +117,32 @@ start(Oid database, const DatabaseVisit *scheduled)
 	return VISIT_NO_SLOT;
 }
 
+/*
+ * The holder of the lock may be waiting to commit after the check, as CREATE DATABASE does with the
+ * lock on its template.  The check worker repeats a visit that has failed.
+ */
+static void
+end_blocked_visit(void)
+{
+	const PGPROC *process;
+	int			pid;
+
+	SpinLockAcquire(&shared->mutex);
+	pid = shared->is_scheduled ? shared->pid : 0;
+	SpinLockRelease(&shared->mutex);
+	process = BackendPidGetProc(pid);
+	if (process != NULL && *(LOCK *const volatile *) &process->waitLock != NULL)
+		(void) kill(pid, SIGTERM);
+}
+
 bool
 visit_summon(Oid database)
 {
-	return start(database, NULL) != VISIT_NO_SLOT;
+	VisitStart	outcome = start(database, NULL);
+
+	if (outcome == VISIT_BUSY)
+		end_blocked_visit();
+	return outcome != VISIT_NO_SLOT;
 }
 
 VisitStart
@@ -155,6 +182,7 @@ detach(int code, Datum argument)
 {
 	SpinLockAcquire(&shared->mutex);
 	shared->reserved_until = 0;
+	shared->pid = 0;
 	SpinLockRelease(&shared->mutex);
 	shmem_wake_checker();
 }
@@ -172,6 +200,7 @@ visit_attach(Datum argument, DatabaseVisit *visit)
 	if (is_wanted)
 	{
 		shared->reserved_until = NO_DEADLINE;
+		shared->pid = MyProcPid;
 		if (shared->is_scheduled)
 			*visit = shared->visit;
 	}

@@ -53,7 +53,10 @@ typedef struct DatabaseVisit
 /* Asks for a look at that database soon.  Does nothing for InvalidOid, and raises no error. */
 extern void visit_request(Oid database);
 
-/* Starts a visitor for a check job, unless one is running.  Returns false if no worker slot is free. */
+/*
+ * Starts a visitor for a check job, unless one is running.  A scheduled one that waits for a lock is
+ * terminated, so that a later call finds the place free.  Returns false if no worker slot is free.
+ */
 extern bool visit_summon(Oid database);
 
 /* ---- the check worker ---- */
