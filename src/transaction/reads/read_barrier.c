@@ -58,6 +58,7 @@
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/exact_snapshot.h"
 #include "ipc/reads/read_lease.h"
+#include "ipc/reads/read_round.h"
 #include "ipc/reads/staleness.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/large_objects.h"
@@ -390,6 +391,19 @@ end_planning(void)
 		lock_yield_set_planning(false);
 }
 
+/*
+ * Might a retry succeed?  A function that the planner calls may have read outdated rows.  Or it has
+ * waited for a migration or a resync that dropped an object, whose OID the statement still has.
+ */
+static bool
+planner_error_may_pass(int sqlstate, uint64 catalog_changes_before)
+{
+	if (lock_yield_ended_wait())
+		return ERRCODE_TO_CATEGORY(sqlstate) != ERRCODE_OPERATOR_INTERVENTION;
+	return sqlstate == ERRCODE_INTERNAL_ERROR && statement_has_waited() &&
+		read_round_catalog_changes() != catalog_changes_before;
+}
+
 /* ---- hooks ---- */
 
 /* The planner calls STABLE functions for its estimates, and their errors fail the statement. */
@@ -398,6 +412,7 @@ barrier_plan(planner_hook_type next, PLANNER_PARAMETERS)
 {
 	bool		is_outermost = nesting_level == 0;
 	volatile bool has_own_snapshot;
+	volatile uint64 catalog_changes;
 	PlannedStmt *plan;
 
 	if (is_outermost && MyBackendType != B_BACKEND)
@@ -411,6 +426,7 @@ barrier_plan(planner_hook_type next, PLANNER_PARAMETERS)
 		push_unused_snapshot();
 	if (is_outermost)
 		lock_yield_set_planning(!IsolationUsesXactSnapshot());
+	catalog_changes = read_round_catalog_changes();
 	nesting_level++;
 	PG_TRY();
 	{
@@ -418,8 +434,7 @@ barrier_plan(planner_hook_type next, PLANNER_PARAMETERS)
 	}
 	PG_CATCH();
 	{
-		/* The error may come from outdated rows, so the client must not take it for final. */
-		if (lock_yield_ended_wait() && ERRCODE_TO_CATEGORY(geterrcode()) != ERRCODE_OPERATOR_INTERVENTION)
+		if (planner_error_may_pass(geterrcode(), catalog_changes))
 		{
 			errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
 			errhint("The statement was planned during a schema change. Retry the transaction.");

@@ -134,6 +134,23 @@ while_lagging($follower,
 is(result($cached), 2, 'that function reads under the new snapshot in REPEATABLE READ');
 $cached->close;
 
+# ---- The wait is inside the planner, in a function that is dropped and created again meanwhile.
+
+my $estimated = q{CREATE FUNCTION estimated() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT max(k) FROM gauge); END'};
+my $estimating = 'SELECT count(*) FROM pg_am WHERE oid::bigint > -estimated() AND amhandler::oid::bigint > -estimated()';
+$migrator->value($estimated);
+$cluster->wait_applied;
+my $planning = WireClient->new($follower);
+while_lagging($follower,
+	sub {
+		$migrator->value("DROP FUNCTION estimated(); $estimated");
+		$planning->ask($estimating);
+	},
+	$planning);
+is(result($planning), '40001', 'a statement that loses a function while it is planned can be retried');
+is($planning->value($estimating), $planning->value('SELECT count(*) FROM pg_am'), 'and then succeeds');
+$planning->close;
+
 # ---- Statements that are resolved outside the planner, and a query whose columns change.
 
 $migrator->value(q{
