@@ -102,11 +102,14 @@ sub run_or_die
 	return $result->{out} =~ s/\n\z//r;
 }
 
+# Lines of progress appear only after ten seconds, so the result leaves out those before the first warning or error.
 sub ctl
 {
 	my ($self, @arguments) = @_;
 	my $result = $self->run($tool, @arguments);
 	print "### $self->{name}: quorumctl @arguments\n$result->{out}$result->{err}";
+	$all_output .= $result->{out} . $result->{err};
+	$result->{err} =~ s/\A(?:(?!quorumctl\b).*\n)+// if $result->{err} !~ /^Traceback/m;
 	$result->{json} = decode_json($result->{out}) if grep { $_ eq '--json' } @arguments;
 	return $result;
 }
@@ -117,7 +120,7 @@ sub ctl_is
 	my ($self, $arguments, $status, $pattern, $what) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my $result = $self->ctl(@$arguments);
-	$all_output .= my $output = $result->{out} . $result->{err};
+	my $output = $result->{out} . $result->{err};
 	Test::More::ok($result->{status} == $status && $output =~ $pattern, $what)
 	  or Test::More::diag("exit code $result->{status}\n$output");
 	return $result->{json};
