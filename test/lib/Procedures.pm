@@ -502,10 +502,14 @@ sub roll_back_disk
 		});
 		my $leader = $cluster->leader;
 		OperatedCluster::await('the leader to name the cause', sub {
-			grep { !/has lost durable state.*join --rebuild/ } $leader->ctl('status', $leader->server)->{out};
+			grep { !/has lost durable state.*heal --force/ } $leader->ctl('status', $leader->server)->{out};
 		});
+		$cluster->ctl($machine, [qw(heal --force)]);
 	}
-	_join($cluster, $machine, '--rebuild');
+	else
+	{
+		_join($cluster, $machine, '--rebuild');
+	}
 	return _lower_limits($cluster);
 }
 
