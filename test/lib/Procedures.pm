@@ -440,8 +440,8 @@ sub leave_and_return
 
 # ---- backups and disasters
 
-# A rolled-back node learns that it has lost state only if it can log in, and is still the same member.  A disk from
-# before a recovery is refused for that reason instead.
+# A rolled-back node learns that it has lost state only if it can log in, and if it and one other node are still the
+# same members.  A disk from before a recovery is refused for that reason instead.
 sub _identity
 {
 	my ($cluster, $machine) = @_;
@@ -454,7 +454,7 @@ sub _take_snapshot
 	my ($cluster, $machine) = @_;
 	remove_tree("$machine->{home}/snapshot");
 	$machine->take_snapshot("$machine->{home}/snapshot");
-	$machine->{snapshot_identity} = _identity($cluster, $machine);
+	$machine->{snapshot_identities} = { map { $_->name => _identity($cluster, $_) } $cluster->machines };
 	return;
 }
 
@@ -487,7 +487,8 @@ sub roll_back_disk
 {
 	my ($cluster, $machine) = @_;
 	_take_snapshot($cluster, $machine) unless -d "$machine->{home}/snapshot";
-	my $is_same_member = $machine->{snapshot_identity} eq _identity($cluster, $machine);
+	my @unchanged = grep { $machine->{snapshot_identities}{ $_->name } eq _identity($cluster, $_) } $cluster->machines;
+	my $learns_of_loss = @unchanged > 1 && grep { $_ == $machine } @unchanged;
 
 	# The others remember that the node has started, so the snapshot is out of date however recent it is.
 	restart($cluster, $machine);
@@ -495,7 +496,7 @@ sub roll_back_disk
 	_replace_data($machine, "$machine->{home}/snapshot");
 	$machine->start;
 	$cluster->check_passed_over($machine, 'on an old disk');
-	if ($is_same_member)
+	if ($learns_of_loss)
 	{
 		OperatedCluster::await('the refusal of the old disk', sub {
 			grep { !/lost durable state/ } OperatedCluster::answer($machine, 'SELECT last_error FROM quorum.status');
