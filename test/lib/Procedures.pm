@@ -202,7 +202,7 @@ sub _lower_limits
 {
 	my ($cluster) = @_;
 	my $limit = $cluster->{settings}{max_connections};
-	return unless grep { $_->sql('SHOW max_connections') > $limit } $cluster->machines;
+	return unless grep { $_->sql('SHOW max_connections') > $limit } $cluster->data_nodes;
 	return _set_limit($cluster, $cluster->leader, $limit);
 }
 
@@ -315,7 +315,8 @@ sub add_or_retire_witness
 	_switch_away_from($cluster, $machine);
 	$cluster->{witness} = $cluster->{witness} ? undef : $machine;
 	$cluster->start_client($machine);
-	return _join($cluster, $machine, '--rebuild');
+	_join($cluster, $machine, '--rebuild');
+	return _lower_limits($cluster);
 }
 
 sub resync
