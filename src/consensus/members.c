@@ -65,12 +65,26 @@ note_departures(const MemberConfig *config)
 	}
 }
 
+/* The identity file has the conninfo that this node joined with, which quorum.alter_node() may have changed. */
+static void
+publish_own_conninfo(void)
+{
+	const MemberConfigItem *self = member_config_find(&worker.config, QuorumShmem->identity.node_id);
+
+	Assert(LWLockHeldByMeInMode(QuorumShmem->lock, LW_EXCLUSIVE));
+	if (self != NULL)
+		strlcpy(QuorumShmem->identity.conninfo, self->conninfo, QUORUM_MAX_CONNINFO);
+}
+
 /* At once: whoever asked for the change goes on from what the status says of it. */
 static void
 publish_config(void)
 {
 	PaxosStatus status;
 
+	LWLockAcquire(QuorumShmem->lock, LW_EXCLUSIVE);
+	publish_own_conninfo();
+	LWLockRelease(QuorumShmem->lock);
 	paxos_status(worker.core, worker_now_ms(), &status);
 	members_publish_status(&status);
 }
@@ -722,6 +736,7 @@ members_publish_identity(const IdentityFile *identity)
 	QuorumShmem->identity.admission_index = identity->config_slot;
 	strlcpy(QuorumShmem->identity.node_name, identity->node_name, NAMEDATALEN);
 	strlcpy(QuorumShmem->identity.conninfo, identity->conninfo, QUORUM_MAX_CONNINFO);
+	publish_own_conninfo();
 	QuorumShmem->identity.generation = worker.config.generation;
 	LWLockRelease(QuorumShmem->lock);
 }

@@ -93,7 +93,7 @@ typedef struct NodeIdentity
 	uint64		incarnation;	/* of this start of the worker */
 	uint64		admission_index;	/* of the configuration that made it a member */
 	char		node_name[NAMEDATALEN];
-	char		conninfo[QUORUM_MAX_CONNINFO];
+	char		conninfo[QUORUM_MAX_CONNINFO];	/* not constant: it follows quorum.alter_node() */
 	bool		is_witness;		/* performs nothing of the log */
 	ClusterGeneration generation;	/* constant too: whoever is to change it restarts the worker */
 } NodeIdentity;

@@ -150,6 +150,11 @@ $n1->ctl_is([ 'config', $n1->server, @$_[ 0, 1 ] ], 3, qr/$_->[2]/s, "quorumctl 
   [ 'unix_socket_directories', '/nowhere', 'cannot write to directory' ],
   [ 'hba_file', "$n1->{home}/closed.conf", 'could lock out' ];
 is(slurp_file("$n1->{data}/postgresql.auto.conf"), $files, 'and writes nothing');
+my $without_tls = q{SELECT quorum.check_setting('ssl', 'off')};
+$n1->sql("SELECT quorum.alter_node('n1', '$peer sslmode=prefer')");
+is($n1->run($n1->psql($without_tls))->{err}, '', 'TLS can be turned off once the links no longer need it');
+$n1->sql("SELECT quorum.alter_node('n1', '$peer $Machine::tls')");
+like($n1->run($n1->psql($without_tls))->{err}, qr/only with TLS/, 'and not after they need it again');
 system_or_bail(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=127.0.0.1),
 	'-keyout', "$n1->{home}/new.key", '-out', "$n1->{home}/new.crt");
 like($n1->run($n1->psql("SELECT quorum.check_setting('ssl_cert_file', '$n1->{home}/new.crt')"))->{err},

@@ -1,5 +1,6 @@
 # Tier: extra
-# The manual's steps to rejoin must work on a node whose consensus worker cannot read its files.
+# The manual's steps to rejoin must work on a node whose consensus worker cannot read its files, and on one
+# that has moved.
 use strict;
 use warnings;
 use FindBin;
@@ -52,6 +53,21 @@ foreach my $damage (sort keys %damages)
 	like($call->{stderr}, qr/ [1-9]\d* rows kept, 1 copied, 0 deleted/, "$damage: so are its rows");
 	$cluster->assert_same_digest('t', "$damage: it has caught up");
 	is($node->sql('SELECT last_error FROM quorum.status'), '', "$damage: the error is gone");
+}
+
+# A node recognizes its old member by the conninfo that this has now, not by the one that it joined with.
+foreach my $when ('at once', 'after a restart')
+{
+	$cluster->switch_over($other);
+	$other->sql(sprintf(q{SELECT quorum.alter_node('%s', '%s application_name=moved')}, $name, $node->peer_conninfo));
+	$cluster->wait_applied;
+	$node->restart if $when =~ /restart/;
+	$cluster->wait_for_leader;
+	my $call = $node->query(sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')},
+		$name, $node->peer_conninfo, $other->peer_conninfo(user => 'quorum_operator')), timeout => 120);
+	ok($call->{ok}, "a node whose conninfo was altered rejoins with another one, $when") or diag($call->{stderr});
+	is($other->sql(q{SELECT count(*), count(*) FILTER (WHERE conninfo ~ 'moved') FROM quorum.nodes}), '3|0',
+		'and its old member is gone');
 }
 
 done_testing();
