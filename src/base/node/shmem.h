@@ -85,7 +85,10 @@ typedef struct NodeStatus
 	MemberState members[QUORUM_MAX_MEMBERS];	/* this node included, as long as it is a member */
 } NodeStatus;
 
-/* Who this node is.  Set once by the consensus worker when it finds its journal; node_id 0 until then. */
+/*
+ * Who this node is.  Set by the consensus worker when it finds its journal; node_id 0 until then.
+ * Only conninfo changes afterwards, with quorum.alter_node().
+ */
 typedef struct NodeIdentity
 {
 	uint64		cluster_id;
@@ -93,7 +96,7 @@ typedef struct NodeIdentity
 	uint64		incarnation;	/* of this start of the worker */
 	uint64		admission_index;	/* of the configuration that made it a member */
 	char		node_name[NAMEDATALEN];
-	char		conninfo[QUORUM_MAX_CONNINFO];	/* not constant: it follows quorum.alter_node() */
+	char		conninfo[QUORUM_MAX_CONNINFO];
 	bool		is_witness;		/* performs nothing of the log */
 	ClusterGeneration generation;	/* constant too: whoever is to change it restarts the worker */
 } NodeIdentity;

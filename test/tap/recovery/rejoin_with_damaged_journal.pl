@@ -55,7 +55,7 @@ foreach my $damage (sort keys %damages)
 	is($node->sql('SELECT last_error FROM quorum.status'), '', "$damage: the error is gone");
 }
 
-# A node recognizes its old member by the conninfo that this has now, not by the one that it joined with.
+# A node recognizes its old member by the current conninfo, not by the one that it joined with.
 foreach my $when ('at once', 'after a restart')
 {
 	$cluster->switch_over($other);
