@@ -157,7 +157,11 @@ $n1->sql('SET quorum.confirm_ddl = off; ALTER TABLE person ADD note text');
 $n2->sql(q{ALTER SYSTEM SET quorum.lock_grace_period = '10min'});
 my $reader = $n2->session;
 $reader->query_safe('SET quorum.read_consistency = local; BEGIN; SELECT count(*) FROM person');
-set_resync_after('1s', $n2, $n3);
+
+# The ids decide only between nodes that have both announced a resync.  Otherwise the first one to be due starts.
+set_resync_after('1s', $n2);
+says($n2, qr/^automatic resync is (?:about to start|running)/, 'a node announces its resync');
+set_resync_after('1s', $n3);
 says($n3, qr/^automatic resync waits for that of node "n2"/, 'the node with the higher id waits');
 says($n2, qr/^automatic resync is running/, 'the node with the lower id starts');
 $n3->sql('SELECT pg_reload_conf()');
