@@ -81,13 +81,15 @@ $cluster->wait_applied;
 $far->sql(q{ALTER SYSTEM SET quorum.lock_grace_period = '1min'});
 $far->sql('SELECT pg_reload_conf()');
 $holder = WaitingSession->new($far);
-$holder->run('BEGIN; LOCK TABLE whole IN SHARE MODE');
+$holder->run('BEGIN; LOCK TABLE indexed IN SHARE MODE');
 my $offset = -s $far->logfile;
-$leader->sql(q{INSERT INTO whole SELECT i, repeat(md5(i::text), 10) FROM generate_series(50001, 70000) AS i}, timeout => 120);
-my $final = $leader->sql(q{SELECT max(log_index) FROM quorum.log WHERE verdict = 'applied'});
-QuorumCluster::wait_until('the handover', sub {
-	$far->sql("SELECT applied_index = $final - 1 AND chosen_index >= $final FROM quorum.status") eq 't' });
-ok(workers($far) > 0, 'a streaming worker is blocked at its final entry');
+
+# In multi-primary mode a TRUNCATE is not applied before the final entry, so a worker that waits for its lock has that entry.
+$leader->sql(q{BEGIN; INSERT INTO whole SELECT i, repeat(md5(i::text), 10) FROM generate_series(50001, 70000) AS i;
+	TRUNCATE indexed; COMMIT}, timeout => 120);
+my $blockers = q{SELECT pg_blocking_pids(pid) FROM pg_stat_activity WHERE backend_type = 'quorum ahead' AND wait_event_type = 'Lock'};
+QuorumCluster::wait_until('the handover', sub { $far->sql($blockers) =~ /\d/ });
+is($far->sql($blockers), '{' . $holder->backend_pid . '}', 'a streaming worker is blocked at its final entry');
 my $requester = WaitingSession->new($far);
 $requester->send('SELECT quorum.resync()');
 QuorumCluster::wait_until('the request', sub {
