@@ -7,6 +7,8 @@
 #include "postgres.h"
 
 #include "fmgr.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
 
 #include "base/util/internal_query.h"
 #include "base/util/worker_step.h"
@@ -42,6 +44,14 @@ raise_first_local_object(void)
 	worker_commit_transaction();
 }
 
+/* Apply or a resync may drop a database after the caller has listed it.  Nothing in it can be lost then. */
+static bool
+is_gone(Oid database)
+{
+	AcceptInvalidationMessages();
+	return !SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database));
+}
+
 Datum
 quorum_local_data(PG_FUNCTION_ARGS)
 {
@@ -52,7 +62,7 @@ quorum_local_data(PG_FUNCTION_ARGS)
 
 	require_shared_state();
 	error = database_job_run(&job);
-	if (error == NULL)
+	if (error == NULL || is_gone(job.database))
 		PG_RETURN_NULL();
 	if (error->sqlerrcode != ERRCODE_OF_RESULT)
 		ereport(ERROR,

@@ -86,6 +86,13 @@ sub is_back
 sub refusals
 {
 	wait_for_cluster();
+	$n1->sql('CREATE DATABASE dropped');
+	my $dropped = $n1->sql(q{SELECT oid FROM pg_database WHERE datname = 'dropped'});
+	$n1->sql('DROP DATABASE dropped');
+	QuorumCluster::wait_until('its removal', sub { $n1->sql("SELECT count(*) FROM pg_database WHERE oid = $dropped") eq '0' });
+	is($n1->sql("SELECT quorum.local_data($dropped) IS NULL"), 't',
+		'a database that was dropped after heal had listed it has no local data');
+
 	$n1->sql('CREATE DATABASE blank');
 	QuorumCluster::wait_until('the new database', sub { Healing::answer($n3, 'SELECT 1', 'blank') });
 	locally('CREATE TABLE mine ()', 'blank');
