@@ -11,7 +11,8 @@
  * For marked tables and their copies, users' transactions get as long as they need (remote_waits.h).
  *
  * In a deadlock with a transaction that uses several of the tables, this session releases its table
- * locks and starts again, so that the user's transaction survives.
+ * locks and starts again, so that the user's transaction survives.  It cannot release those of an earlier
+ * statement.  If one of them needs an upgrade and that deadlocks, the statement fails as on one server.
  *
  * No lock may be kept for a node that is gone. So the connection is checked even during lock waits.
  *
@@ -270,6 +271,19 @@ lock_table(const HeldTable *table)
 }
 
 /*
+ * Once this session has stopped checking for deadlocks, it gets that error only if PostgreSQL refuses to queue
+ * its request: a holder of the table waits for our weaker lock on it.  No retry would change that, and
+ * the lock watcher helps only a process that waits.
+ */
+static bool
+deserves_retry(int sqlstate)
+{
+	if (sqlstate == ERRCODE_T_R_DEADLOCK_DETECTED)
+		return yields_in_deadlock;
+	return sqlstate == ERRCODE_QUERY_CANCELED && yields_to_apply;
+}
+
+/*
  * Returns `count` if all tables are locked. After a deadlock, none of them is, and the result is
  * the position of the table that could not be locked.
  */
@@ -292,7 +306,7 @@ lock_all_or_none(const HeldTable *tables, int count)
 	PG_CATCH();
 	{
 		lock_timer_stop();
-		if (geterrcode() != ERRCODE_T_R_DEADLOCK_DETECTED && !(yields_to_apply && geterrcode() == ERRCODE_QUERY_CANCELED))
+		if (!deserves_retry(geterrcode()))
 			PG_RE_THROW();
 		if (yields_to_apply)
 			QueryCancelPending = false; /* a deadlock may have been reported first */

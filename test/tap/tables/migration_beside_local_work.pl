@@ -114,6 +114,16 @@ foreach my $case ([ 'TABLE plan', 'its lock' ], [ 'TABLE rate', 'the log' ])
 	$work->run('ROLLBACK');
 }
 
+# The migration's second statement needs a stronger lock, while a reader of the table waits for that of the first.
+$migration->run('BEGIN; CREATE UNIQUE INDEX ON plan (n, id)');
+$work->run('BEGIN; TABLE plan');
+$work->send('UPDATE plan SET n = 0');
+QuorumCluster::wait_until('the update to wait',
+	sub { $other->sql('SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ' . $work->backend_pid) });
+is(outcome_of($migration, 'ALTER TABLE plan ADD b int'), '40P01', 'a lock upgrade that deadlocks fails, as on one server');
+$migration->run('ROLLBACK');
+is($work->outcome . ' ' . outcome_of($work, 'COMMIT'), '00000 00000', 'and the other transaction commits');
+
 # ---- a server that lags catches up before it locks the others' tables, which its resync would have to read
 $cluster->wait_applied;
 $other->without_apply(sub {
