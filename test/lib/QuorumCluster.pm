@@ -178,6 +178,16 @@ sub init
 # QuorumNode::template('plain'): the folder to copy; undef where nobody has made it.
 sub template { my ($name) = @_; return $ENV{QUORUM_DATA_TEMPLATES} ? "$ENV{QUORUM_DATA_TEMPLATES}/$name" : undef; }
 
+# PostgreSQL's bug #17731: if a crash loses the rollback of a new unlogged relation, recovery restores its init fork,
+# and then fails once because the main fork is still there.
+sub needs_second_start
+{
+	my ($self, $log_offset) = @_;
+	return 0 unless -e $self->logfile;
+	my ($file) = PostgreSQL::Test::Utils::slurp_file($self->logfile, $log_offset) =~ /FATAL: .*could not create file "(.+)": File exists/;
+	return defined $file && -e $self->data_dir . "/${file}_init";
+}
+
 # $node->start(fail_ok => 1): like the parent's, in the node's namespace, and after a crash too.
 sub start
 {
@@ -187,10 +197,13 @@ sub start
 	FinalChecks::watch_log($self->logfile);
 	local %ENV = $self->_get_env(PGAPPNAME => undef);
 	my @watched = $self->{power_loss} ? $self->{power_loss}->environment : ();
-	my $status = PostgreSQL::Test::Utils::system_log(
+	my $log_offset = -s $self->logfile || 0;
+	my @command = (
 		$self->in_namespace, @{ $self->{wrapped} || [] }, @watched, 'pg_ctl', '-w', '-t', 60,
 		'-D', $self->data_dir, '-l', $self->logfile,
 		'-o', '--cluster-name=' . $self->name, 'start');
+	my $status = PostgreSQL::Test::Utils::system_log(@command);
+	$status = PostgreSQL::Test::Utils::system_log(@command) if $status != 0 && $self->needs_second_start($log_offset);
 	$self->_update_pid($status == 0 ? 1 : -1);
 	if ($status != 0 && !$params{fail_ok})
 	{
