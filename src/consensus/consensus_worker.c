@@ -250,7 +250,7 @@ flush(void)
 	event = worker_event(PAXOS_EVENT_FLUSH);
 	worker_step(&event);
 	for (int i = 0; i < worker.catch_up_count; i++)
-		delivery_serve_catch_up(&worker.catch_ups[i]);
+		catch_up_serve(&worker.catch_ups[i]);
 	worker.catch_up_count = 0;
 	members_connect_peers();
 	reports_exchange();

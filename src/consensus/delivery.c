@@ -14,7 +14,6 @@
 
 #include "base/node/log_format.h"
 #include "base/util/file_bytes.h"
-#include "consensus/transport/transport.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
 #include "ipc/apply/open_requests.h"
@@ -28,8 +27,6 @@
 #include "log/entries/writeset.h"
 
 #define ITEMS_PER_WRITE 256
-#define CATCH_UP_ENTRIES PAXOS_MAX_ENTRIES_PER_MESSAGE
-#define TRIMMED_FRAME_BYTES 1024
 
 /* Where the last ACCEPTED record of each recent slot stands in the journal. */
 typedef struct PlaceOfSlot
@@ -254,59 +251,4 @@ delivery_chosen(const PaxosChosen *chosen, size_t count)
 	}
 	open_requests_wake_writer();
 	bulk_flow_note_log_place(get_certifier()->pieces->place);
-}
-
-/* The peer needs what this node does not hold either: it has to copy the tables. */
-static void
-answer_trimmed(uint32 to)
-{
-	uint8	   *frame = worker_frame_buffer(TRIMMED_FRAME_BYTES);
-	size_t		length = paxos_encode_trimmed(worker.core, chosen_log_first_held(), frame, worker.frame_capacity);
-
-	if (length > 0)
-		(void) transport_send(to, frame, length, true);
-}
-
-/*
- * A peer asked for slots that have left the core's window: one frame of them from the chosen log.  The peer's next report makes the core ask
- * for more.  Only this process trims, so what is held now is held to the end of this function.
- */
-void
-delivery_serve_catch_up(const PaxosCatchUp *request)
-{
-	PaxosValue *values[CATCH_UP_ENTRIES];
-	size_t		count = 0;
-	size_t		bytes = 0;
-	size_t		frame_length = 0;
-	uint8	   *frame;
-
-	if (request->first_slot < chosen_log_first_held())
-	{
-		answer_trimmed(request->to);
-		return;
-	}
-	for (PaxosSlot slot = request->first_slot;
-		 slot <= request->last_slot && count < CATCH_UP_ENTRIES && (count == 0 || bytes < PAXOS_FRAME_TARGET_BYTES);
-		 slot++)
-	{
-		LogItem		item;
-		char	   *payload;
-		PaxosProposalId id;
-
-		chosen_log_read_item(slot, &item);
-		payload = chosen_log_read_payload(&item);
-		id.origin = item.origin;
-		id.incarnation = item.incarnation;
-		id.sequence = item.sequence;
-		values[count++] = paxos_value_make(&worker.allocator, (PaxosValueKind) item.value_kind, id,
-										   (uint8_t *) payload, item.length);
-		bytes += item.length;
-		pfree(payload);
-	}
-	frame = worker_frame_buffer(bytes + 4096 + count * 128);
-	(void) paxos_encode_learn(worker.core, request->first_slot, values, count, frame, worker.frame_capacity,
-							  &frame_length);
-	(void) transport_send(request->to, frame, frame_length, false);
-	for (size_t i = 0; i < count; i++)
-		paxos_value_release(&worker.allocator, values[i]);
 }

@@ -1,7 +1,7 @@
 /*
  * worker_internal.h
  *	  What the files of the consensus worker share: consensus_worker.c (life and loop), recovery.c (its start), links.c (the core and the transport), acceptor_memory.c (does the journal hold all
- *	  that was promised), proposing.c (what backends queue), delivery.c (chosen entries), syncing.c (the journal's disk), trimming.c (how much of the log is kept), members.c (configuration, status), handover.c, generation.c (force_new_cluster), leader_term.c (the one writer).  Nobody else
+ *	  that was promised), proposing.c (what backends queue), delivery.c (chosen entries), catch_up.c (peers that are behind), syncing.c (the journal's disk), trimming.c (how much of the log is kept), members.c (configuration, status), handover.c, generation.c (force_new_cluster), leader_term.c (the one writer).  Nobody else
  *	  includes it.
  */
 #ifndef QUORUM_WORKER_INTERNAL_H
@@ -135,7 +135,9 @@ extern PaxosSlot delivery_last(void);
 extern PaxosSlot delivery_state_index(void);
 extern void delivery_note_place(PaxosSlot slot, JournalPlace place);
 extern void delivery_chosen(const PaxosChosen *chosen, size_t count);
-extern void delivery_serve_catch_up(const PaxosCatchUp *request);
+
+/* ---- catch_up.c ---- */
+extern void catch_up_serve(const PaxosCatchUp *request);
 
 /* ---- trimming.c ---- */
 extern void trimming_note_record(const PaxosRecord *record, JournalPlace place);
