@@ -1,3 +1,3 @@
 """quorumctl: creates and operates pg_quorum clusters.  See README in this directory."""
 
-VERSION = "1.5"
+VERSION = "1.6"

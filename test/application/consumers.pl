@@ -249,9 +249,9 @@ is($n1->sql(q{SELECT log_format, bool_and(confirmed_flush_lsn < '40100000/0') FR
 	'4|t', 'positions are those of release 1.2 while it has a member');
 upgrade($n2);
 upgrade($n3);
-wait_for($_, 'SELECT log_format FROM quorum.status', 7) foreach @nodes;
+wait_for($_, 'SELECT log_format FROM quorum.status', 8) foreach @nodes;
 $_->sql('BEGIN READ WRITE; ALTER EXTENSION pg_quorum UPDATE; COMMIT') foreach @nodes;
-is(join(' ', map { $_->sql($VERSIONS) } @nodes), '7|1.5 7|1.5 7|1.5', 'all nodes are upgraded');
+is(join(' ', map { $_->sql($VERSIONS) } @nodes), '8|1.6 8|1.6 8|1.6', 'all nodes are upgraded');
 
 # One Go consumer has the whole upgrade to catch up on, and crashes each time that it has stored a batch.
 delete $consumers{go}{stays_down};

@@ -10,7 +10,7 @@ OlderBuild - other builds of the extension than the one that is tested, and inst
   $released->install($_) foreach $cluster->nodes;    # stops the node, and starts it with that build
   $released->remove($node);                          # and with the one that is tested again
 
-  my $newer = OlderBuild->new(macros => '-DLOG_FORMAT_NEWEST=8', of => qr/LOG_FORMAT_NEWEST/);
+  my $newer = OlderBuild->new(macros => '-DLOG_FORMAT_NEWEST=9', of => qr/LOG_FORMAT_NEWEST/);
   my $small = OlderBuild->new(macros => '-DCERTIFIER_TOKEN_CAPACITY=1024u');
 
 =head1 DESCRIPTION

@@ -80,7 +80,7 @@ sub connect_to
 sub call
 {
 	my ($self, $cluster_id, $from, $to, $at_once) = @_;
-	$self->write(message('Q', "CALL quorum.peer_stream(9, '$cluster_id', $from, 'test', $to, '1', '1:1:0', '')\0") . ($at_once // ''));
+	$self->write(message('Q', "CALL quorum.peer_stream(10, '$cluster_id', $from, 'test', $to, '1', '1:1:0', '')\0") . ($at_once // ''));
 	return $self->await('[WZ]') eq 'W' ? '' : $self->{refusal};
 }
 

@@ -6,6 +6,6 @@
 #ifndef QUORUM_VERSION_H
 #define QUORUM_VERSION_H
 
-#define QUORUM_VERSION "1.5"
+#define QUORUM_VERSION "1.6"
 
 #endif							/* QUORUM_VERSION_H */

@@ -24,12 +24,12 @@
 
 /*
  * Versions of the handshake.  Who speaks version 5 understands frames of version 6 (core/message.h) and log format 3 (base/node/log_format.h), who speaks version 4 only
- * frames of version 5 and log format 2.  Versions 6 to 9 announce log formats 4 to 7, and version 9 also frames of version 7.
+ * frames of version 5 and log format 2.  Versions 6 to 10 announce log formats 4 to 8, and those from 9 on frames of version 7.
  * Whoever connects offers the newest that it knows, and the next older one if that is refused with 08P01; whoever is connected to takes each that it knows.
  */
 #define TRANSPORT_OLDEST_VERSION 4	/* of the release, extension 1.0 */
 #ifndef TRANSPORT_NEWEST_VERSION	/* a test builds one that knows more */
-#define TRANSPORT_NEWEST_VERSION 9
+#define TRANSPORT_NEWEST_VERSION 10
 #endif
 #define TRANSPORT_LOG_FORMAT(version) ((version) - 2)	/* the newest that whoever speaks that version understands */
 #define TRANSPORT_FRAME_VERSION(version) ((version) >= 9 ? 7 : (version) >= 5 ? 6 : 5)	/* the same */

@@ -63,7 +63,7 @@ ok($n1->query(q{SELECT quorum.replicate_schema('fresh')}, timeout => 120)->{ok},
 is(matches('fresh.child'), '{t,t,t}', 'and are copied correctly');
 
 upgrade($_) foreach $n2, $n3;
-QuorumCluster::wait_until('the newest log format', sub { $n1->status('log_format') == 7 });
+QuorumCluster::wait_until('the newest log format', sub { $n1->status('log_format') == 8 });
 is(matches('old.sound') . matches('old.child'), '{t,t,t}{f,f,f}', 'verify() gives the same answers after the upgrade');
 
 done_testing();

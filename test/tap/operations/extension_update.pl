@@ -47,7 +47,7 @@ is(update($n1), 'False', 'nor while that member is down');
 
 $n1->sql(q{SELECT quorum.hold_log('n3')});
 start($n2);
-wait_for($_, q{SELECT log_format, (SELECT count(*) FROM quorum.nodes WHERE version = '1.5') FROM quorum.status}, '7|2') foreach @nodes;
+wait_for($_, q{SELECT log_format, (SELECT count(*) FROM quorum.nodes WHERE version = '1.6') FROM quorum.status}, '8|2') foreach @nodes;
 is(update($n1), 'False', 'nor while a node clones');
 $n1->sql(q{SELECT quorum.release_log('n3')});
 wait_for($_, 'SELECT count(*) FROM quorum.log_holds', 0) foreach @nodes;
@@ -62,8 +62,8 @@ is($n1->sql($VERSION), '1.3', 'so far nothing has changed');
 foreach my $node (@nodes)
 {
 	QuorumCluster::wait_until('the update', sub { update($node) =~ /True\z/ });
-	is($node->sql($VERSION), '1.5', $node->name . ' is updated');
-	QuorumCluster::wait_until('its other database to follow', sub { $node->sql($VERSION, 'shop') eq '1.5' });
+	is($node->sql($VERSION), '1.6', $node->name . ' is updated');
+	QuorumCluster::wait_until('its other database to follow', sub { $node->sql($VERSION, 'shop') eq '1.6' });
 	is(update($node), 'True', 'and then has nothing left to do');
 }
 done_testing();

@@ -7,10 +7,10 @@ use OlderBuild;
 use QuorumCluster;
 use Test::More;
 
-my $newer = OlderBuild->new(macros => '-DLOG_FORMAT_NEWEST=8 -DTRANSPORT_NEWEST_VERSION=10', of => qr/LOG_FORMAT_NEWEST|TRANSPORT_NEWEST_VERSION/);
+my $newer = OlderBuild->new(macros => '-DLOG_FORMAT_NEWEST=9 -DTRANSPORT_NEWEST_VERSION=11', of => qr/LOG_FORMAT_NEWEST|TRANSPORT_NEWEST_VERSION/);
 my $cluster = QuorumCluster->new(nodes => 2);
 my ($first, $second) = $cluster->nodes;
-is($first->status('log_format'), 7, 'a new cluster has the newest format');
+is($first->status('log_format'), 8, 'a new cluster has the newest format');
 $first->sql("CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t'); INSERT INTO t VALUES (1)");
 
 $newer->install($first);
@@ -22,13 +22,13 @@ my $leads = eval {
 };
 ok($leads, 'one newer build can lead') or diag($@);
 $cluster->write_until_ok("INSERT INTO t VALUES ($_) ON CONFLICT DO NOTHING") foreach 10, 11;
-is($first->status('log_format'), 7, 'and does not raise it');
-is($first->sql('SELECT string_agg(node_name || newest_log_format, chr(32) ORDER BY node_name) FROM quorum.nodes'), 'n18 n27', 'quorum.nodes tells who keeps it from that');
+is($first->status('log_format'), 8, 'and does not raise it');
+is($first->sql('SELECT string_agg(node_name || newest_log_format, chr(32) ORDER BY node_name) FROM quorum.nodes'), 'n19 n28', 'quorum.nodes tells who keeps it from that');
 $newer->install($second);
-QuorumCluster::wait_until('the next format', sub { ($first->status('log_format') // '') eq '8' && ($second->status('log_format') // '') eq '8' });
+QuorumCluster::wait_until('the next format', sub { ($first->status('log_format') // '') eq '9' && ($second->status('log_format') // '') eq '9' });
 
 $newer->remove($second);
-my $reason = qr/log of this cluster has format 8, and th(is|at) build of pg_quorum understands formats up to 7/;
+my $reason = qr/log of this cluster has format 9, and th(is|at) build of pg_quorum understands formats up to 8/;
 QuorumCluster::wait_until('last_error to say what is wrong', sub { ($second->status('last_error') // '') =~ $reason }, 60,
 	sub { $second->status('last_error') });
 is($second->query('INSERT INTO t VALUES (2)', timeout => 30)->{sqlstate}, '25006', 'the node takes no writes');

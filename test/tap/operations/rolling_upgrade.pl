@@ -81,23 +81,23 @@ CREATE FUNCTION public.drop_overload() RETURNS void LANGUAGE sql SECURITY DEFINE
 	AS 'DROP PROCEDURE quorum.peer_stream(text, text, text, text, text, text, text, text)';
 SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'pg_quorum n1 -> n2';
 SQL
-my $older_link = qr/link to node "n2" is up\n.*older version 8 /;
+my $older_link = qr/link to node "n2" is up\n.*older version 9 /;
 QuorumCluster::wait_until('a link with the older version', sub { log_of($first) =~ $older_link });
 QuorumCluster::wait_until('a link with the newest version', sub { $first->sql(
-	q{SELECT link_state, newest_log_format FROM quorum.nodes WHERE node_name = 'n2'}) eq 'up|7' });
+	q{SELECT link_state, newest_log_format FROM quorum.nodes WHERE node_name = 'n2'}) eq 'up|8' });
 like(log_of($first), qr/lost the link to node "n2": the node has been upgraded/,
 	'a link that fell back to an older version for nothing is replaced');
 
 # ---- the_last_one_to_be_upgraded_ends_that
 upgrade($third);
-QuorumCluster::wait_until('the format to be raised', sub { ($first->status('log_format') // '') eq '7' });
+QuorumCluster::wait_until('the format to be raised', sub { ($first->status('log_format') // '') eq '8' });
 $first->refuses('marking several tables beside an old extension', q{SELECT quorum.replicate_tables('{seeded}')}, '55000',
 	qr/extension on node "n2" is too old/);
 $first->refuses('marking one still needs empty copies', q{SELECT quorum.replicate('seeded')}, '55000', qr/exists there with rows/);
 $_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $second, $third;
 foreach my $node ($cluster->nodes)
 {
-	QuorumCluster::wait_until($node->name . ' to hear of it', sub { ($node->status('log_format') // '') eq '7' });
+	QuorumCluster::wait_until($node->name . ' to hear of it', sub { ($node->status('log_format') // '') eq '8' });
 }
 QuorumCluster::wait_until('transactions to commit side by side without a restart',
 	sub { $cluster->wait_for_leader->sql('SELECT max(log_index) > 0 FROM quorum.position_ring') eq 't' });
@@ -113,7 +113,7 @@ $released->install($late);
 my $refused = $late->query("SELECT quorum.join_cluster('n4', '" . $late->peer_conninfo . "', via => '" . $first->peer_conninfo(user => 'quorum_operator') . "')",
 	timeout => 60);
 is($refused->{sqlstate}, '0A000', 'an instance of the release is refused');
-like($refused->{stderr}, qr/older build.*format 7.*up to 2/s, 'and told why');
+like($refused->{stderr}, qr/older build.*format 8.*up to 2/s, 'and told why');
 is($first->sql('SELECT count(*) FROM quorum.nodes'), 3, 'the cluster has taken in nobody');
 $late->stop('immediate');
 @{ $cluster->{nodes} } = grep { $_ != $late } $cluster->nodes;

@@ -50,7 +50,7 @@ foreach my $node ($n3, $n2, $n1)
 	like($n3->run($n3->psql('SELECT quorum.replicate_instance()'))->{err}, qr/release that cannot replicate the whole instance/,
 		'the switch is refused while a member runs release 1.2');
 }
-wait_for($_, $VERSIONS, '7|1.5') foreach @nodes;
+wait_for($_, $VERSIONS, '8|1.6') foreach @nodes;
 Lifecycle::wait_for_health($n1, 3);
 
 # ---- the switch, on the node that has the data

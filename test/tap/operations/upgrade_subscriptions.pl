@@ -48,7 +48,7 @@ foreach my $node ($n1, $n2, $n3)
 	$cluster->switch_over($n1);
 	rows_keep_arriving($n1, 'with the new library on ' . $node->name);
 }
-wait_for($n1, 'SELECT log_format FROM quorum.status', 7);
+wait_for($n1, 'SELECT log_format FROM quorum.status', 8);
 $n1->sql('ALTER SUBSCRIPTION s SET (binary = true)');
 $n1->sql('ALTER EXTENSION pg_quorum UPDATE');
 wait_for($n1, 'SELECT name FROM quorum.subscriptions', 's');

@@ -100,7 +100,7 @@ foreach my $pair ([ $n2, $n1 ], [ $n1, $n3 ])
 }
 upgrade($n1);
 update_extension($_) foreach $n1, $n2;
-wait_for($_, $VERSIONS, '7|1.5') foreach @nodes;
+wait_for($_, $VERSIONS, '8|1.6') foreach @nodes;
 work_on($n2, 'all upgraded');
 
 $n2->sql(q{SELECT quorum.set('busy', NULL)});
@@ -119,7 +119,7 @@ switch_to($n1);
 foreach my $database ('app', 'shop', map { "tenant$_" } 1 .. $step)
 {
 	is($n1->sql(q{SELECT * FROM quorum.verify_schema() WHERE outcome <> 'equal'}, $database), '', "$database has equal definitions");
-	is($n1->sql(q{SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'}, $database), '1.5', 'and the new extension');
+	is($n1->sql(q{SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'}, $database), '1.6', 'and the new extension');
 }
 wait_for($n1, 'SELECT count(*) FROM quorum.problems', 0);
 done_testing();
