@@ -6,7 +6,7 @@
 
 PG_CONFIG ?= pg_config
 
-DRIVER_GOALS = help dependencies installed check check-long coverage soak chaos sim fuzz bench deb demo demo-stop
+DRIVER_GOALS = help dependencies installed check check-release check-long coverage soak chaos sim fuzz bench deb demo demo-stop
 SHORTHANDS = check-% bench-% model rejoins random-life sanitize
 
 ifneq ($(filter $(DRIVER_GOALS) $(SHORTHANDS),$(MAKECMDGOALS)),)
@@ -28,10 +28,14 @@ help:
 	@echo 'make demo            both set-ups on local servers, with a lost majority and a failover; make demo-stop ends them'
 	@echo 'make check           the test suite, about 15 minutes; ONLY="unit tap" selects from its phases:'
 	@test/run/phase --list quick | $(LIST)
-	@echo 'make check-long      the slow tests, hours; RESUME=yes skips those that have passed; ONLY selects from:'
+	@echo 'make check-release   what a release needs, on one commit; about eight hours, and continues an interrupted run:'
+	@test/run/phase --list release | $(LIST)
+	@echo 'make check-long      third-party programs and fresh seeds, for HOURS=8; the least recently run phases first:'
 	@test/run/phase --list long | $(LIST)
-	@echo "                     and, only on request: $$(test/run/phase --list other)"
-	@echo 'make check-PHASE     one phase, without the summary'
+	@echo 'make check-PHASE     one phase, without the summary; there are also:'
+	@test/run/phase --list other | $(LIST)
+	@echo 'make check-tap:W:W   the TAP files; each word W is a server (assertions, pg16 to pg19), a set-up (server,'
+	@echo '                     tables) or a choice of files (the tiers check, extra and long; all; sample)'
 	@echo 'make coverage        the lines and errors that the tests reach; TESTS="regress pgtap --tier=check FILE" selects tests'
 	@echo 'make chaos           statements and faults at random, with assertions; MINUTES=10, SEED=n, PAIRS=".*"'
 	@echo 'make soak            random faults under load; ROUNDS=200, SEED=n repeats a run'
@@ -53,9 +57,11 @@ installed: dependencies
 check: installed
 	@test/run/check $(ONLY)
 
+check-release: installed
+	@test/run/recorded release $(ONLY)
+
 check-long: installed
-	@TMPDIR=$(or $(TMPDIR),/var/tmp) PROVE_FLAGS='$(or $(PROVE_FLAGS),-j1)' CHECK_RECORD=$(or $(RECORD),build/check-long.txt) \
-		test/run/check $(or $(ONLY),$$(test/run/phase --list long))
+	@test/run/recorded long $(ONLY)
 
 # Tests that need a modified library begin with the ordinary objects.
 coverage: dependencies

@@ -937,7 +937,7 @@ sub wait_until
 
 # ---- short and long runs --------------------------------------------------------------------------------------------
 
-# `make check` runs a part of some tests; `make check-long` sets QUORUM_LONG, and runs all of them.
+# `make check` runs a part of some tests; `make check-release` sets QUORUM_LONG, and runs all of them.
 sub is_long_run { return $ENV{QUORUM_LONG} ? 1 : 0; }
 
 # How often a test repeats a fault: that often in a short and in a long run, unless ROUNDS says otherwise.

@@ -1,4 +1,3 @@
-# Tier: bulk
 # Transactions of any size beside ordinary ones, with figures: INSERT of BULK_ROWS rows of 100 bytes (2,000,000), COPY of BULK_COPY_MB (1000) and UPDATE of
 # BULK_UPDATES rows (500,000), from a follower and with default settings.  Meanwhile others write single rows: two clients of that follower the same table, one of
 # the leader another one.  There is no election, the workers' own memory stays below 100 MB, the others' commits go on, and nothing is left over.

@@ -1,4 +1,3 @@
-# Tier: soak
 # A machine with more to do than it can is no cause for another leader.  A cluster with one writer, which ends its sessions with each change, takes a row every 50 ms for
 # BUSY_SECONDS (1800) beside BUSY_PROCESSES (10) that only compute: the leader stays, and so does the client's one connection.
 use strict;

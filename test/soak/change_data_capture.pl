@@ -1,4 +1,3 @@
-# Tier: soak
 # A subscriber and pg_recvlogical follow a busy cluster through 20 failovers and switchovers (FAILOVERS=n),
 # migrations, a rolling restart and the replacement of a node.  A shorter run in multi-primary mode follows.
 use strict;

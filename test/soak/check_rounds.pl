@@ -1,4 +1,3 @@
-# Tier: soak
 # Checks run all the time while tables are written, truncated, come and go and nodes are killed: no copy is ever said to differ, since none does.
 # ROUNDS=n rounds of a few seconds each; SEED=n for the same order of events again.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: soak
 # 016_consistency_under_faults.pl for a long time: segments of five rounds, each with new tables and histories that are judged at its end.
 # ROUNDS=n (200) or SOAK_SECONDS=n, SEED=n for the same faults again.  Run by `make soak`.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: soak
 # Hundreds of rounds of kill -9 of a random node, the leader included, or of one of its processes, while clients write.  ROUNDS=n (200),
 # SEED=n for the same faults again.  Run by `make soak`.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: soak
 # Clients create, write, truncate, grant and unlink a few large objects at random, in both write
 # modes and while leaders are killed.  Afterwards all nodes have the same objects.  One large object
 # is then replicated without its size showing in any process's memory.

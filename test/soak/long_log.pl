@@ -1,4 +1,3 @@
-# Tier: soak
 # Millions of small transactions: the journal stays within its retention and the memory of each worker is flat.  Prints, while it runs, what each node
 # has on disk and each worker in memory.  TRANSACTIONS=n (10,000,000), REPORTS=n (20) lines.  Run by `make soak`, or by itself with
 # make check-tap PROVE_TESTS=test/soak/long_log.pl PROVE_FLAGS=-v.

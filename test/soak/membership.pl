@@ -1,4 +1,3 @@
-# Tier: soak
 # Rounds of changes of members drawn by lot (join, learner, removal, leaving, replacement of a dead node, hand-over), each with a kill, a
 # restart, a standstill or a cut in the middle of it, while clients write; everything is compared after each 10 of them.  ROUNDS=n (200), SEED=n
 # for the same lots again.  Run by `make soak`.

@@ -1,4 +1,3 @@
-# Tier: soak
 # Stress test of parallel apply.  Every batch of one replica is a round, while its workers are
 # killed.  Every snapshot there and on its physical standby must be a prefix of the log, and in the
 # end all tables and indexes must be right.  The other replica has a logical slot.

@@ -1,4 +1,3 @@
-# Tier: soak
 # Rounds of power cuts of one node, two or all of them, while clients write; in between kill -9 of one process, whose successor finds what it
 # had not synced in the kernel's cache.  ROUNDS=n (200), SEED=n for the same faults again.  Run by `make soak`.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: soak
 # Locks and queues for an hour (SOAK_SECONDS=n) under every fault that there is: never a commit under a lock that another has, no message lost or done twice, and elections end.
 # SEED=n for the same faults again.  Run by `make soak`.
 use strict;

@@ -1,4 +1,3 @@
-# Tier: soak
 # A node joins a cluster of three that holds many rows and is written to, and is killed at random moments meanwhile: it ends whole.  Reports rows/s of
 # the copy and what the load had before, meanwhile and afterwards.
 #

@@ -1,4 +1,3 @@
-# Tier: soak
 # A subscription under load, through kills, switchovers and abandoned commits, also while tables are
 # synced; then through a resync, joins, the loss of the majority, and the way back to a plain server.
 # The tables have no key, so a row that is applied twice shows.  ROUNDS=n; SEED=n repeats the faults.

@@ -1,4 +1,4 @@
-# Tier: extra; also debian13
+# Tier: extra; also pg17
 # What a session holds on one node never keeps that node from applying what a quorum agreed on: whoever stands in the way is aborted with a
 # true 40001, whatever it does at that moment, and nothing of it is committed.
 use strict;

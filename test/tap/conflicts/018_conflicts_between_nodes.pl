@@ -1,4 +1,4 @@
-# Tier: check; also debian13; starts early
+# Tier: check; also pg17; starts early
 # Two transactions on two nodes that do not see each other: which of them may both commit, and what the one that may not is told.  Each case is
 # run twice: with the loser's node kept from applying the winner's entry, so that the log's certification alone decides; and with
 # the entry applied while the loser is idle in its transaction, so that it either stands in the way and is aborted, or does not.

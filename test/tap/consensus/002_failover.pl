@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13
+# Tier: check; also assertions, pg17, pg18
 # The leader dies by kill -9: the others elect a new one and take writes without a hand, and the dead one comes back as a follower.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: check; also pg18
+# Tier: check; also assertions, pg18
 # A COMMIT waits for a quorum that does not answer, and something happens to it: nothing that the quorum did not agree on is ever
 # seen, the client is told the truth, and all nodes hold the same afterwards.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Flow control when a change costs the replicas far more than its size suggests, in the home database
 # and in a tagged one.  The rates themselves are tested in test/unit/test_flow_rule.c.
 use strict;

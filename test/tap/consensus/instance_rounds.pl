@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Entries of several databases in one log: rows, DDL and streamed transactions reach all nodes, each exactly once, also
 # through crashes.  Workers that are missing or terminated only delay them, and an entry that fails stops the node.
 #

@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13
+# Tier: check; also pg17, pg18
 # What the consumer of a cluster slot sees: an exact snapshot, the same transactions at the same positions
 # on every node, and an error instead of a gap wherever a node cannot continue.
 use strict;

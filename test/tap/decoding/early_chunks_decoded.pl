@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # All nodes decode a transaction alike, and at its commit, although replicas apply its rows earlier.
 use strict;
 use warnings;

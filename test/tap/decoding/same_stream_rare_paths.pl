@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Cluster slots where rows reach a node's tables in a rare way.  test/tap/decoding/same_stream.pl has the common ones.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A node that has missed a change of the peer password comes back, and certificates that expire are announced.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Physical copies that are taken under load and during migrations, of the leader and of followers, by
 # pg_basebackup and by pgBackRest, join from the log alone.  So does a database with many tables, in
 # seconds.  And the log is held for logical copies, which writes would otherwise outrun.

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # The pgBackRest set-up of docs/BACKUP.md outlives any one node.  The leader is lost and rebuilt,
 # and then its successor is lost; each moment of that history can be restored.  The query behind
 # the archiving alerts is checked on the way.

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # What runs in the background, and what reports, serves every database of a replicated instance.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A user switches the README's cluster to all databases (docs/RUNBOOK.md), moves there from a managed
 # service (docs/MOVING.md), and then follows docs/LOGICAL-REPLICATION.md.  A plain server at 10.0.0.4 plays
 # the service, the warehouse and the publisher.

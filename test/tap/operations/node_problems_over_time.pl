@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # The problems of a node that take a while to show: storage, a hung postmaster, differences from the
 # leader, output plugins, and learners.  problems_in_failover.pl has a failover for each kind of problem.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A healthy cluster reports nothing, also while its nodes restart.  Then each kind of problem is caused
 # on n2: it is reported with its remedy, a failover passes n2 over, and the report ends with the cure.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl init --all-databases, for a new cluster and for one that has more nodes already; join and status after it.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Kills quorumctl, the new node or the donor at every step of init and of each kind of join, while a
 # client writes.  The same command must then finish the job.
 #

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl on servers as people have them: other languages, configuration and certificates in any
 # directory, and WAL on its own volume.  Also options that cannot take effect, and progress.
 # test/deploy/systemd_hosts.py has host names that resolve to loopback.

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl leave: the leader, a follower and the last node become plain servers, under a writing client.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl join succeeds only if the new node is linked to every voter.  It waits 30 s for a link.
 use strict;
 use warnings;

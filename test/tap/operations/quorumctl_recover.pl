@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl recover: the most advanced survivor continues, and the others join it again.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # The old data during a join that fails, with tablespaces and on a small disk; and new-identifier.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl restart and tls, on all machines at once and under a writing client.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl rotate-password, with a witness and with a node that is down.
 use strict;
 use warnings;

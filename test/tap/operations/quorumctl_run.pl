@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl run and probe as a service would use them: who creates the cluster and who must not, kills
 # during the set-up, a lost data directory, and removed nodes.  test/deploy runs them in containers.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Nodes that quorumctl has joined take over a subscription that follows the leader, and run no other
 # subscription that they have inherited.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # quorumctl join --witness: two data nodes and a witness fail over, in whichever order they have joined.
 use strict;
 use warnings;

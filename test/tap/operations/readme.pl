@@ -1,4 +1,4 @@
-# Tier: check; also debian13; starts early
+# Tier: check; also pg17; starts early
 # Both ways to set up a cluster work as written, each on three new machines with the addresses that
 # the manual names: quorumctl in README.md, and SQL in docs/TUTORIAL.md.
 use strict;

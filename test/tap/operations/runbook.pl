@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A new user follows the tutorial, and then the runbook's tasks on the cluster that it has built: a second
 # application, a setting, a fourth node, another address, TLS, a login rule, a user name map, a node with a
 # certificate, a new password, a preloaded library, a restart, a dropped table, a resync, a dead node, the loss of

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # The manual's recipes for read replicas, a delayed standby and sharding work as written, and its warnings are
 # true.  Only the addresses and the database's name are replaced.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13
+# Tier: check; also pg17, pg18
 # PostgreSQL still words its errors as the files expect that match them (docs/internals/PORTING.md).
 use strict;
 use warnings;

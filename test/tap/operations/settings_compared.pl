@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Every setting that does not belong to the machine is compared with the leader's, and a promotion
 # warns of a learner's problems.
 use strict;

@@ -1,5 +1,5 @@
 # P17: a node that joins or resynchronizes has its donor's catalogs, also where a dump shows nothing.
-# test/tap/recovery/extension_copies.pl does this with real extensions.
+# test/application/extension_copies.pl does this with real extensions.
 use strict;
 use warnings;
 use FindBin;

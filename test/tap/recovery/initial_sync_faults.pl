@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A logical join under load ends with equal data, whatever is killed at whichever stage.  Then one
 # more node joins while tables are truncated and replaced more often than a copy of all takes.
 use strict;

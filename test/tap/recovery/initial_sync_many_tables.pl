@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A database with more tables than one transaction can lock is adopted, and joined by a logical copy,
 # with the default size of the lock table.  The new node is killed on the way, a migration runs meanwhile, and the
 # second attempt has no free worker slot.  TABLES sets their number.

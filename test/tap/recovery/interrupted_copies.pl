@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A new node is killed during its initial sync, and the cluster drops and revokes what that attempt has committed.
 # None of it survives the next attempt, neither with one replicated database nor with all.  The node's own roles do.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A database with 5,000 tables is adopted with the default size of the lock table, in linear time.  With
 # 1,000 tables, steady writes and a migration, no write fails or waits for a second.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: extra; also pg18, debian13
+# Tier: extra; also pg17, pg18
 # Indexes of large tables are built beside the log on the nodes that do not write: rows, reads and other statements go on, and what needs such an index finds it.
 use strict;
 use warnings;

@@ -1,6 +1,6 @@
 # Tier: check; also pg18
 # While a cluster is upgraded to a new major version of PostgreSQL, DDL from a node of either version
-# is applied on the other.  `make check-pg18` runs this.
+# is applied on the other.  `make check-tap:pg18:sample` runs this.
 use strict;
 use warnings;
 use FindBin;

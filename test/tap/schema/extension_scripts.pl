@@ -1,5 +1,5 @@
 # Each node runs the script of an extension, and must come to the origin's result.
-# test/tap/schema/extensions.pl tries all extensions that are installed.
+# test/application/extensions.pl tries all extensions that are installed.
 use strict;
 use warnings;
 use FindBin;

@@ -1,6 +1,6 @@
 # Tier: extra
 # The tables of an extension are replicated.  Its scripts run on each node and compute other rows there,
-# and then the origin's rows win.  test/tap/schema/extension_failover.pl does this with real extensions.
+# and then the origin's rows win.  test/application/extension_failover.pl does this with real extensions.
 use strict;
 use warnings;
 use FindBin;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Dumps and backups of a replicated instance: restored into the cluster, into a new one, and without pg_quorum.
 use strict;
 use warnings;

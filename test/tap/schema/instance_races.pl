@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # What other sessions and nodes can do while databases are adopted, altered and applied.
 use strict;
 use warnings;

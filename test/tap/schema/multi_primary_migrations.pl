@@ -1,4 +1,4 @@
-# Tier: extra; also pg18, debian13
+# Tier: extra; also pg17, pg18
 # Where each node takes writes the schema is changed on any of them, at the first try, while clients write to its tables on the others.  These wait, and none gets an error.  Nobody waits for
 # a change whose client, server or link is gone.
 use strict;

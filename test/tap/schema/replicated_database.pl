@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13
+# Tier: check; also pg17, pg18
 # A database that is replicated as a whole: schemas, roles with their passwords, memberships, settings, extensions.  What one node makes for itself stays there and stands in nobody's
 # way.  An empty server gets everything by one call.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: extra; also pg18, debian13; starts early
+# Tier: extra; also pg17, pg18; starts early
 # A schema that is replicated: what is there, and each statement that changes it later, at its place among the rows.  The cases are in schema_cases.sql.
 use strict;
 use warnings;

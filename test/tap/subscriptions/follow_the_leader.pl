@@ -1,4 +1,4 @@
-# Tier: extra; also pg18, debian13
+# Tier: extra; also pg17, pg18
 # A subscription into the cluster follows the leader, with its definition and its progress.  The
 # tables have no key, so a row that is applied twice shows.  test/soak/subscriptions.pl adds kills.
 use strict;

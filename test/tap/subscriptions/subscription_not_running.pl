@@ -1,4 +1,4 @@
-# Tier: monitoring
+# Tier: long; also monitoring
 # A leader that cannot run a subscription says why, and the next leader goes on without a loss.
 # With test/run/check-monitoring the alert fires, too.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Corrupt, unbuilt and outdated indexes are found and reported, and never make the rows of nodes differ.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Replicas repeat REINDEX, and keep an index until its successor is built.
 use strict;
 use warnings;

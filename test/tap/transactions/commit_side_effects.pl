@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13
+# Tier: check; also pg17, pg18
 # What else of a transaction there is than its rows means the same as on one server: numbers, messages, subscriptions, foreign tables, isolation levels,
 # notifications.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # Rows that leave before COMMIT: the transaction commits whatever becomes of its early chunks, and
 # all nodes end with the same rows.
 use strict;

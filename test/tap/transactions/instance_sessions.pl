@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A session in a tagged database has all that one in the home database has, nothing leaks between
 # databases, and what stays in the home database is refused elsewhere.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: check; also pg18, debian13
+# Tier: check; also pg17, pg18
 # What PostgreSQL 17 added around a transaction and a login: transaction_timeout does not make a commit look failed, and event triggers for logins do not
 # shut out those who bring the quorum back.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # A node whose transaction IDs are far behind the cluster's: it never skips toward a wraparound, it
 # remembers the gap across a crash, and as the primary it shows no ID that would go back.
 use strict;

@@ -1,11 +1,10 @@
-# Tier: extensions
 # Each extension that is installed on this machine is created with CASCADE, compared and dropped.
 # Then a new node joins a cluster that has all of them.  EXTENSIONS="cube postgis" selects some;
 # PRELOAD="pg_cron,powa" names libraries that they need in shared_preload_libraries.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use QuorumCluster;
 use SameDatabase;
 use SameExtensions;

@@ -1,10 +1,9 @@
-# Tier: bulk
 # 100,000 rows in one transaction over links of 100 and of 10 Mbit/s, from a follower, beside single rows written on the leader: no election, and both commit.  Prints
 # how long it took and what the others waited.  make check-bulk
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use IPC::Run;
 use List::Util qw(sum0);
 use PostgreSQL::Test::Utils;

@@ -1,4 +1,3 @@
-# Tier: upstream
 # PostgreSQL's own suites, unedited, on the leader of three nodes that replicate the database and on a
 # plain server; test/run/check-upstream has fetched them.  After each script every node has applied all
 # entries and has the same complete dump as the leader, and the output is the plain server's, unless
@@ -6,7 +5,7 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use Digest::MD5 qw(md5_hex);
 use File::Copy;
 use File::Path qw(make_path remove_tree);

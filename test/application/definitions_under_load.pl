@@ -1,10 +1,9 @@
-# Tier: migrations
 # A table of a million rows is changed while clients write to it and to others, on a plain server and on the leader of three nodes, in turns: no commit waits longer there than on the
 # plain server.  ROWS=n for another size.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use IPC::Run;
 use List::Util qw(max);
 use PostgreSQL::Test::Utils;

@@ -1,11 +1,10 @@
-# Tier: extensions
 # Copies of a database with pgmq or pg_ivm (P17).  Each runs where it is installed; PGMQ_DIRECTORY may
 # name the control file and the scripts of pgmq instead.  A stand-in for pg_ivm always runs, and
 # test/tap/recovery/exact_copy.pl has one for pgmq.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use OlderBuild;
 use OwnInstallation;
 use PhysicalCopies;

@@ -1,9 +1,8 @@
-# Tier: extensions
 # pg_repack reorganizes a table or its indexes on one node, and never loses a replicated change.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use IPC::Run;
 use QuorumCluster;
 use SameDatabase;

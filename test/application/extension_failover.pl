@@ -1,10 +1,9 @@
-# Tier: extensions
 # pg_partman, PostGIS, PgQ and pg_cron go on working after a failover, and on a node that joins or
 # resynchronizes.  pg_cron is set up as docs/REPLICATED.md says; its jobs run once a minute.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../lib";
+use lib "$FindBin::Bin/../lib";
 use Manual;
 use QuorumCluster;
 use SameDatabase;
