@@ -51,7 +51,7 @@ GRANT EXECUTE ON FUNCTION quorum.replicate_database() TO quorum_admin;
 COMMENT ON FUNCTION quorum.replicate_database() IS
 	'replicates this database, including DDL, roles, extensions and settings';
 
-CREATE FUNCTION quorum.replicate_database(discard bool) RETURNS void
+CREATE FUNCTION quorum.replicate_database(overwrite bool) RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_replicate_database' LANGUAGE C VOLATILE;
 REVOKE ALL ON FUNCTION quorum.replicate_database(bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.replicate_database(bool) TO quorum_admin;
@@ -129,7 +129,7 @@ COMMENT ON FUNCTION quorum.adoption_check() IS
 /* ---- all databases ---- */
 
 CREATE FUNCTION quorum.replicate_instance(
-	discard bool DEFAULT false, OUT database text, OUT replicated bool, OUT problem text)
+	overwrite bool DEFAULT false, OUT database text, OUT replicated bool, OUT problem text)
 	RETURNS SETOF record
 	AS 'MODULE_PATHNAME', 'quorum_replicate_instance' LANGUAGE C VOLATILE ROWS 10;
 REVOKE ALL ON FUNCTION quorum.replicate_instance(bool) FROM PUBLIC;

@@ -17,13 +17,13 @@ COMMENT ON FUNCTION quorum.init(text, text, text, text) IS
 
 CREATE FUNCTION quorum.join(
 	node_name text, conninfo text, via text, password text, as_voter bool DEFAULT true,
-	keep_rows bool DEFAULT false)
+	overwrite bool DEFAULT false)
 	RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_join' LANGUAGE C VOLATILE;
 REVOKE ALL ON FUNCTION quorum.join(text, text, text, text, bool, bool) FROM PUBLIC;
 COMMENT ON FUNCTION quorum.join(text, text, text, text, bool, bool) IS
-	'joins this server to the cluster at via, whose nodes log in with this password; keep_rows '
-	'allows existing rows, but deletes all that the cluster does not have';
+	'joins this server to the cluster at via, whose nodes log in with this password; overwrite '
+	'replaces its rows in replicated tables with the cluster''s';
 
 /* ---- a new cluster ---- */
 
@@ -55,14 +55,14 @@ COMMENT ON FUNCTION quorum.force_new_cluster(bool) IS
 
 CREATE FUNCTION quorum.join_cluster(
 	node_name text, conninfo text, via text, as_voter bool DEFAULT true,
-	keep_rows bool DEFAULT false)
+	overwrite bool DEFAULT false)
 	RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_join_cluster' LANGUAGE C VOLATILE STRICT;
 REVOKE ALL ON FUNCTION quorum.join_cluster(text, text, text, bool, bool) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.join_cluster(text, text, text, bool, bool) TO quorum_admin;
 COMMENT ON FUNCTION quorum.join_cluster(text, text, text, bool, bool) IS
-	'joins this server to the cluster at via, and waits until it has caught up; keep_rows allows '
-	'existing rows, but deletes all that the cluster does not have';
+	'joins this server to the cluster at via, and waits until it has caught up; overwrite '
+	'replaces its rows in replicated tables with the cluster''s';
 
 CREATE FUNCTION quorum.request_membership(
 	node_name text, conninfo text, instance_id text, as_voter bool DEFAULT true,

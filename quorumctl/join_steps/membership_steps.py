@@ -31,7 +31,8 @@ class MembershipSteps(JoinState):
             access.check_login(self.server, conninfo)
             self.report.step(f"join the cluster as {self.name}")
             function = "join_as_witness" if self.arguments.witness else "join_cluster"
-            options = "as_voter => false" + (", keep_rows => true" if self.arguments.overwrite else "")
+            # Positional, because extension 1.5 has another name for overwrite.
+            options = "false, true" if self.arguments.overwrite else "false"
             try:
                 local.run_watched(lambda: clusters.show_progress(watcher, self.report),
                                   f"SELECT quorum.{function}(%s, %s, %s, {options})",

@@ -91,7 +91,7 @@ class WholeServer(Cluster):
 
 class MarkedTables(Cluster):
     """Three servers with their own data, which share the tables of schema.MARKED."""
-    join_options = ', keep_rows => true'    # a client may have given a new server its copy of a table
+    join_options = ', overwrite => true'    # a client may have given a new server its copy of a table
 
     def __init__(self, layout, directory, journal):
         super().__init__(layout, directory, journal)

@@ -434,7 +434,7 @@ sub _join
 {
 	my ($cluster, $machine, $change, $overwrites) = @_;
 	return _attend($cluster, $machine, $change, $cluster->{form} eq 'sql'
-		? $machine->psql('SELECT quorum.join_cluster(' . $cluster->join_arguments($machine) . ($overwrites ? ', keep_rows => true)' : ')'))
+		? $machine->psql('SELECT quorum.join_cluster(' . $cluster->join_arguments($machine) . ($overwrites ? ', overwrite => true)' : ')'))
 		: _quorumctl($machine, $cluster->join_command($machine), '--logical', $overwrites ? '--overwrite' : ()));
 }
 

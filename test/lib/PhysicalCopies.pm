@@ -56,7 +56,7 @@ sub rebuild
 	return;
 }
 
-# try_join($node, $via, ', keep_rows => true'): the result of QuorumNode::query, with the notices.
+# try_join($node, $via, ', overwrite => true'): the result of QuorumNode::query, with the notices.
 sub try_join
 {
 	my ($node, $via, $more_arguments) = @_;

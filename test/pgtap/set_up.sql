@@ -5,7 +5,7 @@ SELECT plan(19);
 SELECT is(pg_get_function_arguments('quorum.init'::regproc),
 	$$node_name text, conninfo text, password text, writes text DEFAULT 'any'::text$$, 'the arguments of init()');
 SELECT is(pg_get_function_arguments('quorum.join'::regproc),
-	'node_name text, conninfo text, via text, password text, as_voter boolean DEFAULT true, keep_rows boolean DEFAULT false',
+	'node_name text, conninfo text, via text, password text, as_voter boolean DEFAULT true, overwrite boolean DEFAULT false',
 	'the arguments of join()');
 
 SELECT throws_ok($$SELECT quorum.init('n9', 'host=127.0.0.1', password => NULL)$$, '22004', NULL, 'a null password');
@@ -24,7 +24,7 @@ FROM (VALUES ($$init('n9', 'host=127.0.0.1', password => 'pw')$$),
 			 ($$create_cluster('n9', 'host=127.0.0.1')$$),
 			 ($$create_cluster('n9', 'host=127.0.0.1', 'leader')$$),
 			 ($$join_cluster('n9', 'host=127.0.0.1', 'host=127.0.0.1', 'false')$$),
-			 ($$join_cluster('n9', 'host=127.0.0.1', via => 'host=127.0.0.1', keep_rows => true)$$)) AS calls (call);
+			 ($$join_cluster('n9', 'host=127.0.0.1', via => 'host=127.0.0.1', overwrite => true)$$)) AS calls (call);
 SELECT is(current_setting('quorum.report_recovery'), 'off', 'create_cluster() has changed no setting');
 
 CREATE ROLE tap_installer IN ROLE quorum_admin;

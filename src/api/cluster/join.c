@@ -10,7 +10,7 @@
  *	 2. Asking again after an interruption gives a new membership in the place of the last one (request_membership sees to that).  So what passes by
  *		itself, an election, is waited for, also one in which the leader lost sight of what it had proposed.
  *	 3. Once the identity file is written the join goes on in the background, whether somebody waits or not.  That rows are to be kept is durable before.
- *	 4. Rows of a table are given up only if the caller says so (keep_rows), and only for those of the cluster: by the copy, in one transaction.
+ *	 4. Rows of a table are given up only if the caller says so (overwrite), and only for those of the cluster: by the copy, in one transaction.
  *
  * Locks: see membership.c.
  */
@@ -65,7 +65,7 @@ PG_FUNCTION_INFO_V1(quorum_join_as_witness);
 typedef struct Wishes
 {
 	bool		as_voter;
-	bool		keep_rows;
+	bool		overwrite;
 	bool		as_witness;
 } Wishes;
 
@@ -242,14 +242,14 @@ check_and_plan(PeerConnection *leader, const char *node_name, const Wishes *wish
 		check_before_witness(leader);
 	else
 	{
-		start->has_lineage = check_before_join(leader, wishes->keep_rows, &start->rows);
+		start->has_lineage = check_before_join(leader, wishes->overwrite, &start->rows);
 		copy_past_adoption(leader, adoption_index, &start->rows);
 	}
 	start->log_state = NULL;
 	if (start->rows.index == 0 && database_has_remains())
-		start->log_state = physical_copy_fetch_log_state(leader, node_name, wishes->keep_rows, &replays_log);
+		start->log_state = physical_copy_fetch_log_state(leader, node_name, wishes->overwrite, &replays_log);
 	if (!wishes->as_witness)
-		check_types_before_join(leader, replays_log, wishes->keep_rows && start->rows.index != 0);
+		check_types_before_join(leader, replays_log, wishes->overwrite && start->rows.index != 0);
 	if (!wishes->as_witness && start->log_state == NULL)
 		check_locks_for_copy(leader, &start->rows);
 	return replays_log;
@@ -500,7 +500,7 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	is_unguarded = start.has_lineage && start.rows.index == 0 && physical_copy_warn_if_unguarded();
 	if (start.has_lineage)
 		database_files_note_unlisted();
-	if (!wishes->keep_rows)
+	if (!wishes->overwrite)
 		former_member_forget_tags();
 	rows_to_keep_write(&identity, &start.rows);
 	physical_copy_install_log_state(start.log_state);
@@ -531,15 +531,15 @@ join_and_report(const char *node_name, const char *conninfo, const char *via, co
 }
 
 void
-join_as_learner(const char *node_name, const char *conninfo, const char *via, bool keep_rows)
+join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite)
 {
-	join_as(node_name, conninfo, via, &(Wishes) {.keep_rows = keep_rows});
+	join_as(node_name, conninfo, via, &(Wishes) {.overwrite = overwrite});
 }
 
 void
 join_keeping_rows(const char *node_name, const char *conninfo, const char *via, bool as_voter)
 {
-	join_and_report(node_name, conninfo, via, &(Wishes) {.as_voter = as_voter, .keep_rows = true});
+	join_and_report(node_name, conninfo, via, &(Wishes) {.as_voter = as_voter, .overwrite = true});
 }
 
 static void
@@ -574,7 +574,7 @@ quorum_check_join(PG_FUNCTION_ARGS)
 Datum
 quorum_join_cluster(PG_FUNCTION_ARGS)
 {
-	Wishes		wishes = {.as_voter = PG_GETARG_BOOL(3), .keep_rows = PG_GETARG_BOOL(4)};
+	Wishes		wishes = {.as_voter = PG_GETARG_BOOL(3), .overwrite = PG_GETARG_BOOL(4)};
 
 	join(fcinfo, &wishes);
 	PG_RETURN_VOID();

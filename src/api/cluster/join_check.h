@@ -16,7 +16,7 @@
  * Returns true if the database is known to be a physical copy from the cluster's current
  * generation.
  */
-extern bool check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows);
+extern bool check_before_join(PeerConnection *leader, bool overwrite, RowsToKeep *rows);
 extern void check_before_witness(PeerConnection *leader);
 
 /* For a data node, once it is known whether it is a physical copy that catches up from the log. */

@@ -315,7 +315,7 @@ forget_tables(void)
 	{
 		ereport(WARNING,
 				(errmsg("the tables in this database are incomplete, because its initial sync had not ended"),
-				 errhint("Drop them, or complete them with quorum.join_cluster(..., keep_rows => true).")));
+				 errhint("Drop them, or complete them with quorum.join_cluster(..., overwrite => true).")));
 		copy_unmark();
 	}
 	if (instance_copy_is_unfinished())

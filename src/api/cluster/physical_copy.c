@@ -356,7 +356,7 @@ refuse_if_held(PeerConnection *leader, const char *node_name, uint64 position)
 			 errdetail("%s The copy is at log index " UINT64_FORMAT ", and the hold began at %s.",
 					   cause, position, hold->rows[0][1]),
 			 errhint("Call quorum.hold_log() again, and then take a new copy. Alternatively, "
-					 "quorum.join_cluster(..., keep_rows => true) compares all rows with a member's.")));
+					 "quorum.join_cluster(..., overwrite => true) compares all rows with a member's.")));
 }
 
 bytea *

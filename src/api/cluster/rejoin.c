@@ -10,7 +10,7 @@
  *	 1. Checks; nothing has changed.
  *	 2. The leader removes the old member, whose vote may be needed for that; a removed node.
  *	 3. The node leaves, and commits; a server without an identity that refuses writes.
- *	 4. It joins with keep_rows; once it has been admitted, that goes on in the background.
+ *	 4. It joins with overwrite; once it has been admitted, that goes on in the background.
  *
  * Process: client backend.  Locks: see leaving.c and join.c.
  */

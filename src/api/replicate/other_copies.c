@@ -220,7 +220,7 @@ refuse_data(const char *name, const Copy *own, const Copy *other)
 					other->contents != NULL ? "is not empty" : "could not be examined"),
 			 errdetail_internal("%s", describe_contents(other)),
 			 errhint("%s If that node has the current data, switch over to it and repeat the call there. "
-					 "Otherwise rename the database on that node. quorum.replicate_instance(discard => true) "
+					 "Otherwise rename the database on that node. quorum.replicate_instance(overwrite => true) "
 					 "instead DELETES the other nodes' copies of all databases that it replicates.",
 					 describe_copies(own, other))));
 }
@@ -283,7 +283,7 @@ other_copies_to_discard(const char *name, bool may_discard)
 			kept = other;
 	}
 
-	/* This hint offers "discard", so it must wait until no copy has turned out to be newer. */
+	/* This hint offers "overwrite", so it must wait until no copy has turned out to be newer. */
 	if (kept != NULL)
 		refuse_data(name, own, kept);
 	return nodes;

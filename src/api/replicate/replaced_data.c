@@ -285,7 +285,7 @@ compare_member(const MemberState *member, bool is_needed, StringInfo losses)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare large objects and tables of extensions with node \"%s\"", node.name),
 				 errdetail_internal("%s", why_not),
-				 errhint("Start that node. quorum.replicate_database(discard => true) instead DELETES such "
+				 errhint("Start that node. quorum.replicate_database(overwrite => true) instead DELETES such "
 						 "data on all other nodes, without comparing it.")));
 	if (node.peer == NULL)
 	{
@@ -312,5 +312,5 @@ replaced_data_check(bool needs_all_nodes)
 				 errdetail_internal("%s", losses.data),
 				 errhint("If another node has the current data, make the call there. If each node is to keep its "
 						 "own rows in a table, call quorum.keep_rows_local(). Otherwise copy what you need to "
-						 "this node, and call quorum.replicate_database(discard => true), which DELETES the rest.")));
+						 "this node, and call quorum.replicate_database(overwrite => true), which DELETES the rest.")));
 }

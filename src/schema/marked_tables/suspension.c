@@ -246,7 +246,7 @@ suspension_refuse_rejoin(void)
 			 errdetail("The application's upgrade must run on this server before it shares the tables again."),
 			 errhint("Call quorum.leave_cluster(force => true), or quorum.release_server() if the server has left "
 					 "already. Complete the upgrade here. When the cluster has resumed the tables, remove the old "
-					 "member, and call quorum.join_cluster(..., keep_rows => true).")));
+					 "member, and call quorum.join_cluster(..., overwrite => true).")));
 }
 
 /* ---- resuming ---- */

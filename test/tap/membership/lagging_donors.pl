@@ -59,7 +59,7 @@ subtest 'a logical copy' => sub {
 	my $join_beside_lag = sub {
 		$leader->sql('INSERT INTO t VALUES (1)');
 		$new->without_apply(sub {
-			$join->send(sprintf(q{SELECT quorum.join_cluster('m4', '%s', via => '%s', as_voter => false, keep_rows => true)},
+			$join->send(sprintf(q{SELECT quorum.join_cluster('m4', '%s', via => '%s', as_voter => false, overwrite => true)},
 				$new->peer_conninfo, $leader->peer_conninfo(user => 'quorum_operator')));
 			QuorumCluster::wait_until('the admission', sub { $join->is_done || $join->error =~ /is a member now/ });
 			$leader->stop('immediate');

@@ -106,7 +106,7 @@ sub move_in
 	$node->sql('DROP TABLE IF EXISTS t') unless $keeps;
 	$node->restart if lot(3) == 0;
 	$node->sql("SELECT quorum.join_cluster('" . $node->name . "', '" . $node->peer_conninfo . "', via => '" . $via->peer_conninfo(user => 'quorum_operator')
-		. "', as_voter => " . ($votes ? 'true' : 'false') . ', keep_rows => ' . ($keeps ? 'true' : 'false') . ')', timeout => 180);
+		. "', as_voter => " . ($votes ? 'true' : 'false') . ', overwrite => ' . ($keeps ? 'true' : 'false') . ')', timeout => 180);
 	push @{ $clusters{$colour} }, $node;
 	$home{ $node->name } = $colour;
 	$votes{ $node->name } = $votes;

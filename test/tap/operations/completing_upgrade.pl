@@ -90,7 +90,7 @@ $cluster->wait_applied;
 $n3->stop;
 $cluster->wait_for_leader;
 like(complete()->{stderr}, qr/55000: cannot compare .* "n3"/, 'a node that is down is not assumed to be empty');
-is($n1->query('SET ROLE deployer; SELECT quorum.replicate_database(discard => true)')->{sqlstate}, '42501',
+is($n1->query('SET ROLE deployer; SELECT quorum.replicate_database(overwrite => true)')->{sqlstate}, '42501',
 	'the privilege on the released function does not allow discarding');
 $n3->start;
 wait_for_all(7);

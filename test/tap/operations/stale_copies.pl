@@ -10,7 +10,7 @@ use Test::More;
 my ($n1, $n2, $n3) = my @machines = map { Machine->new($_) } qw(n1 n2 n3);
 my @databases = qw(frozen unmarked moved stopped);
 my $LOCAL = q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'};
-my $ADOPT = q{SELECT string_agg(database, ' ') FROM quorum.replicate_instance(discard => true) WHERE NOT replicated};
+my $ADOPT = q{SELECT string_agg(database, ' ') FROM quorum.replicate_instance(overwrite => true) WHERE NOT replicated};
 
 sub alter { my ($machine, $sql) = @_; return $machine->run_or_die($machine->psql($LOCAL), '-c', $sql); }
 sub rows { my ($machine, $database) = @_; return $machine->sql('SELECT count(*) FROM page', $database); }
@@ -63,11 +63,11 @@ like($hints{unmarked}, qr/\AThe copy on node "n1" has been written\. .*no writes
 	'also if the clone is not read-only');
 like($hints{stopped}, qr/\AThe copy on node "n1" has been made read-only\. .*seems to be a clone/,
 	'a read-only original is not taken for the copy of a join');
-unlike($hints{$_}, qr/discard/, "it offers no deletion of $_") foreach qw(frozen stopped unmarked);
+unlike($hints{$_}, qr/overwrite/, "it offers no deletion of $_") foreach qw(frozen stopped unmarked);
 like($hints{moved}, qr/This node's copy has been written.* switch over.* rename.* DELETES/,
 	'where a deletion is possible, it comes last');
 
-is($n2->sql($ADOPT), 'frozen stopped unmarked', 'discard replaces only the database whose current copy the leader has');
+is($n2->sql($ADOPT), 'frozen stopped unmarked', 'overwrite replaces only the database whose current copy the leader has');
 is(rows($n1, $_), 10, "$_ has its rows") foreach qw(frozen stopped unmarked);
 
 # ---- the written copy is out of sight, and then its statistics are gone ----

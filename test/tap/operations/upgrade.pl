@@ -188,7 +188,7 @@ $released->remove($removed);
 QuorumCluster::wait_until('it to hear that it was removed', sub { ($removed->status('role') // '') eq 'removed' });
 $removed->sql('SELECT quorum.leave_cluster()', timeout => 60);
 $removed->sql('ALTER EXTENSION pg_quorum UPDATE');
-my $join = $removed->query("SELECT quorum.join_cluster('n4', '" . $removed->peer_conninfo . "', via => '" . $first->peer_conninfo(user => 'quorum_operator') . "', keep_rows => true)",
+my $join = $removed->query("SELECT quorum.join_cluster('n4', '" . $removed->peer_conninfo . "', via => '" . $first->peer_conninfo(user => 'quorum_operator') . "', overwrite => true)",
 	timeout => 180);
 ok($join->{ok}, 'a node that the release had removed joins with its rows') or diag($join->{stderr});
 is($removed->digest('every_type'), $first->digest('every_type'), 'and has what the others have');

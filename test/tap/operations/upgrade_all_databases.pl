@@ -59,7 +59,7 @@ switch_to($n1);
 is_deeply($n1->ctl_is([ @init, '--all-databases', '--json' ], 0, qr/is not empty/, 'init --all-databases')->{local_databases},
 	['shop'], 'leaves the second database local');
 is($_->sql('SELECT count(*) FROM item', 'shop'), 1, $_->name . ' keeps the copy of its clone') foreach $n2, $n3;
-is($n1->sql('SELECT bool_and(replicated) FROM quorum.replicate_instance(discard => true)'), 't', 'until it is discarded');
+is($n1->sql('SELECT bool_and(replicated) FROM quorum.replicate_instance(overwrite => true)'), 't', 'until it is discarded');
 $_->wait_for_more foreach $app, $local_shop;
 $local_shop->stop;
 Lifecycle::assert_nothing_lost($_, 'after the switch', @nodes) foreach $app, $local_shop;

@@ -80,8 +80,8 @@ update_extension($n3);
 $cluster->switch_over($n3);
 $n3->sql(q{SELECT lo_from_bytea(6000, 'of n3')});
 is($n3->sql('TABLE quorum.capture_status'), 'incomplete|1', 'an upgraded node shows the state, and counts its warnings');
-is($n3->query($_)->{sqlstate}, $_ =~ /keep_rows/ ? '0A000' : '55000', "in a mixed cluster, $_ is refused")
-  foreach 'SELECT quorum.replicate_database(discard => true)', q{SELECT quorum.keep_rows_local('document')};
+is($n3->query($_)->{sqlstate}, $_ =~ /keep_rows_local/ ? '0A000' : '55000', "in a mixed cluster, $_ is refused")
+  foreach 'SELECT quorum.replicate_database(overwrite => true)', q{SELECT quorum.keep_rows_local('document')};
 foreach my $node ($n1, $n2)
 {
 	$released->remove($node);
@@ -122,7 +122,7 @@ sub wait_for_more_documents
 }
 
 wait_for_more_documents();
-$n2->sql('SELECT quorum.replicate_database(discard => true)', timeout => 120);
+$n2->sql('SELECT quorum.replicate_database(overwrite => true)', timeout => 120);
 wait_for_more_documents();
 $cluster->kill_load(map { $_->{run} } @writers);
 is(join("\n", map { $_->{errors} =~ /(ERROR: .*)/g } @writers), '', 'no writer has failed');
@@ -150,7 +150,7 @@ $n1->sql(q{CREATE TABLE cache (v text); SELECT quorum.keep_rows_local('cache'); 
 my $joined = $cluster->add_instance('joined');
 $joined->sql('CREATE TABLE document (title text, content oid)');
 $joined->sql("SELECT quorum.join_cluster('joined', '" . $joined->peer_conninfo . "', via => '"
-	  . $n1->peer_conninfo(user => 'quorum_operator') . "', keep_rows => true)", timeout => 120);
+	  . $n1->peer_conninfo(user => 'quorum_operator') . "', overwrite => true)", timeout => 120);
 assert_whole($joined, 'a node that joined by a copy');
 is($joined->sql('SELECT state, object, (SELECT count(*) FROM cache) FROM quorum.capture_status, quorum.unreplicated_objects'),
 	'complete|public.cache|0', 'it has the state and the label, and no local rows');

@@ -229,7 +229,7 @@ write_rows(5);
 	$victim->sql('SELECT quorum.leave_cluster(force => true)', timeout => 90);
 	my $rows = $victim->sql('SELECT count(*) FROM t');
 	my $join = $victim->query("SELECT quorum.join_cluster('$name', '" . $victim->peer_conninfo . "', via => '"
-		. $member->peer_conninfo(user => 'quorum_operator') . "', keep_rows => true)", timeout => 120);
+		. $member->peer_conninfo(user => 'quorum_operator') . "', overwrite => true)", timeout => 120);
 	ok($join->{ok}, 'a disk that lied: the node joins as new') or diag($join->{stderr});
 	is($victim->sql('SELECT rows_kept, rows_copied >= 20, rows_deleted FROM quorum.snapshot_progress'), "$rows|t|0",
 		'a disk that lied: the rows that it has not lost are kept, the others are copied');

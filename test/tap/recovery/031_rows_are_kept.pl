@@ -159,11 +159,11 @@ my $unasked = $victim->query(join_call($victim, $helper), timeout => 60);
 is($unasked->{sqlstate}, '55000', 'a table with rows is refused unless the caller says that its rows may go');
 like($unasked->{stderr}, qr/HINT: .* quorum\.join_cluster\(\.\.\., keep_rows => true\) keeps the rows .* and DELETES all others/, 'the HINT names what does it, and its price');
 $victim->sql('CREATE TABLE aside AS TABLE several; ALTER TABLE several ADD COLUMN more int');
-my $other_shape = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 60);
+my $other_shape = $victim->query(join_call($victim, $helper, ', overwrite => true'), timeout => 60);
 is($other_shape->{sqlstate}, '55000', 'a table of another shape is refused even so, if the cluster has never changed one');
 like($other_shape->{stderr}, qr/table "public\.several".*The table exists there with a different structure/s, 'with the reason');
 $victim->sql('ALTER TABLE several DROP COLUMN more, ADD CONSTRAINT here_only CHECK (random() < 2)');
-my $other_constraint = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 60);
+my $other_constraint = $victim->query(join_call($victim, $helper, ', overwrite => true'), timeout => 60);
 is($other_constraint->{sqlstate}, '55000', 'and so is one with a constraint more');
 like($other_constraint->{stderr}, qr/table "public\.several".*other constraints.*random/s, 'with the reason');
 $victim->sql('ALTER TABLE several DROP CONSTRAINT here_only');
@@ -176,7 +176,7 @@ $leader->sql(q{SELECT quorum.unreplicate('gone')});
 my $unchanged = 'id % 1000 NOT IN (0, 1) AND id BETWEEN 1 AND 20000 AND id NOT IN (500, 501)';
 my %kept = (main => places($victim, 'main', $unchanged), wide => places($victim, 'wide', 'id > 5'), exact => places($victim, 'exact', 'id > 10'));
 $log_position = -s $victim->logfile;
-my $join = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 120);
+my $join = $victim->query(join_call($victim, $helper, ', overwrite => true'), timeout => 120);
 ok($join->{ok}, 'it joins with its rows') or BAIL_OUT($join->{stderr});
 delete $victim->{outside};
 like($join->{stderr}, qr/NOTICE:.* the tables of node "n\d" were taken over: \d+ rows kept, \d+ copied, \d+ deleted/, 'a NOTICE says how many were kept');
@@ -256,7 +256,7 @@ SQL
 
 	# The caller goes down with the node; the node goes on by itself.
 	my ($output, $errors) = ('', '');
-	my $caller = IPC::Run::start([ 'psql', '-XAtq', '-d', $victim->connstr('postgres'), '-c', join_call($victim, $via, ', keep_rows => true') ],
+	my $caller = IPC::Run::start([ 'psql', '-XAtq', '-d', $victim->connstr('postgres'), '-c', join_call($victim, $via, ', overwrite => true') ],
 		'<', '/dev/null', '>', \$output, '2>', \$errors);
 	QuorumCluster::wait_until('the node to be a member', sub { -e $victim->data_dir . '/pg_quorum/pgsql_tmp_journal/identity' }, 60);
 	PostgreSQL::Test::Utils::system_or_bail('cp', '-p', $mark, "$mark.kept") if -e $mark;
@@ -324,7 +324,7 @@ print $damaged "\xAB" x -s $toast_index;
 close($damaged);
 $log_position = -s $victim->logfile;
 $victim->start;
-$join = $victim->query(join_call($victim, $helper, ', keep_rows => true'), timeout => 120);
+$join = $victim->query(join_call($victim, $helper, ', overwrite => true'), timeout => 120);
 ok($join->{ok}, 'a node with a damaged table joins') or diag($join->{stderr});
 delete $victim->{outside};
 like(log_since($victim, $log_position), qr/table "public\.wide" cannot be read on this node: it is copied whole/, 'what is damaged is copied whole');
@@ -338,7 +338,7 @@ indexes_are_whole($victim, 'after the copy of a damaged table');
 	$victim->reload;
 	my ($reader, $caller) = map { WaitingSession->new($victim) } 1 .. 2;
 	$reader->run('BEGIN; LOCK ' . join(', ', @tables) . ' IN ACCESS SHARE MODE');
-	$caller->send(join_call($victim, $helper, ', keep_rows => true'));
+	$caller->send(join_call($victim, $helper, ', overwrite => true'));
 	QuorumCluster::wait_until('the initial sync to wait for its first table', sub {
 		return $victim->sql(q{SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'quorum apply'}) eq 'relation';
 	}, 60);
@@ -359,7 +359,7 @@ indexes_are_whole($victim, 'after the copy of a damaged table');
 	is($caller->outcome, '00000', 'the node leaves') or diag($caller->error);
 	$_->finish foreach $reader, $caller;
 	$helper->sql("SELECT quorum.remove_node('$name')", timeout => 90);
-	$victim->sql(join_call($victim, $helper, ', keep_rows => true'), timeout => 120);
+	$victim->sql(join_call($victim, $helper, ', overwrite => true'), timeout => 120);
 	delete $victim->{outside};
 	is_same_everywhere('after an abandoned initial sync');
 }

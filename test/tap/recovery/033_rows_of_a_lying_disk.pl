@@ -24,7 +24,7 @@ sub join_with_rows
 {
 	my ($timeout) = @_;
 	my $via = (grep { $_ != $victim } $cluster->awake_nodes)[0];
-	my $result = $victim->query(sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,
+	my $result = $victim->query(sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', overwrite => true)}, $name, $victim->peer_conninfo,
 		$via->peer_conninfo(user => 'quorum_operator')), timeout => $timeout // 90);
 	delete $victim->{outside} if $result->{ok};
 	return $result;

@@ -31,7 +31,7 @@ my ($output, $errors);
 sub start_join
 {
 	return IPC::Run::start([ 'psql', '-XAtq', '-d', $victim->connstr('postgres'), '-c', sprintf(
-		q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,
+		q{SELECT quorum.join_cluster('%s', '%s', via => '%s', overwrite => true)}, $name, $victim->peer_conninfo,
 		$others[0]->peer_conninfo(user => 'quorum_operator')) ], '<', '/dev/null', '>', \$output, '2>', \$errors);
 }
 
@@ -98,7 +98,7 @@ $cluster->assert_same_digest('main', 'when the others are back it comes to its e
 unless ($cluster->replicates_database)    # a copy of the database replaces these definitions
 {
 	leave();
-	my $call = sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,
+	my $call = sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', overwrite => true)}, $name, $victim->peer_conninfo,
 		$others[0]->peer_conninfo(user => 'quorum_operator'));
 	$victim->sql(q{CREATE TABLE more () INHERITS (main); INSERT INTO more VALUES (-1, 'of this node alone')});
 	my $inherits = $victim->query($call, timeout => 90);

@@ -24,7 +24,7 @@ $victim->sql('CREATE TABLE late (id int PRIMARY KEY); INSERT INTO late VALUES (4
 $victim->sql(q{BEGIN; INSERT INTO main VALUES (2); PREPARE TRANSACTION 'p'});
 my ($output, $errors);
 my $join = IPC::Run::start([ 'psql', '-XAtq', '-d', $victim->connstr('postgres'), '-c', sprintf(
-	q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)}, $name, $victim->peer_conninfo,
+	q{SELECT quorum.join_cluster('%s', '%s', via => '%s', overwrite => true)}, $name, $victim->peer_conninfo,
 	$others[0]->peer_conninfo(user => 'quorum_operator')) ], '<', '/dev/null', '>', \$output, '2>', \$errors);
 QuorumCluster::wait_until('the node to be a member', sub { -e $victim->data_dir . '/pg_quorum/pgsql_tmp_journal/identity' }, 60);
 $victim->stop('fast');

@@ -74,7 +74,7 @@ $cluster->assert_same_digest('t100');
 my $filled = small_node('filled');
 $filled->sql($create, timeout => 120);
 set_locks($filled, 10);
-my $options = ', as_voter => false, keep_rows => true';
+my $options = ', as_voter => false, overwrite => true';
 $advised = advice_in(try_join($filled, $leader, $options), 'a join that keeps rows');
 is($leader->sql(q{SELECT count(*) FROM quorum.nodes WHERE node_name = 'filled'}), 0, 'before the node is a member');
 set_locks($filled, $advised);

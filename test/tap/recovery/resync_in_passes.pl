@@ -30,7 +30,7 @@ UPDATE t SET id = -id WHERE id % 100 = 0;
 SQL
 
 $node->sql(
-	sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', keep_rows => true)},
+	sprintf(q{SELECT quorum.join_cluster('%s', '%s', via => '%s', overwrite => true)},
 		$node->name, $node->peer_conninfo, $leader->peer_conninfo(user => 'quorum_operator')),
 	timeout => 120);
 

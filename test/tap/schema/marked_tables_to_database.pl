@@ -77,7 +77,7 @@ my $in_the_way = $n4->query(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via
 is($in_the_way->{sqlstate}, '55000', 'what it has is not deleted unasked');
 like($in_the_way->{stderr}, qr/HINT:.*keep_rows => true/, 'and it is told how rows are kept');
 $n4->sql('DROP TABLE own');
-like(joins($n4, $leader, ', keep_rows => true'), qr/90 rows kept, 10 copied, 1 deleted/, 'rows that are the same are kept');
+like(joins($n4, $leader, ', overwrite => true'), qr/90 rows kept, 10 copied, 1 deleted/, 'rows that are the same are kept');
 $cluster->assert_same_digest('t');
 
 # ---- two of three are lost
@@ -90,7 +90,7 @@ $survivor->sql('SELECT quorum.force_new_cluster(accept_data_loss => true)', time
 is($survivor->status('writes'), 'leader', 'the cluster still has one writer');
 $survivor->sql('ALTER TABLE t ADD x int', timeout => 60);
 $n4->sql('CREATE TABLE own (i int)');
-joins($n4, $survivor, ', keep_rows => true');
+joins($n4, $survivor, ', overwrite => true');
 is($n4->sql(q{SELECT count(*) || ':' || count(x) || ':' || coalesce(to_regclass('own')::text, 'gone') FROM t}), '100:0:gone', 'of another definition all is copied anew');
 
 # ---- a single schema, in which each node has its own extension

@@ -307,7 +307,7 @@ CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; 
 CREATE TABLE flag (id int CONSTRAINT by_id PRIMARY KEY);
 INSERT INTO flag VALUES (1), (2);
 SQL
-$n4->sql(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', keep_rows => true)},
+$n4->sql(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', overwrite => true)},
 	$n4->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')), timeout => 120);
 succeeds($n4, $_, "just after its join, a node can run $_")
   foreach q{CREATE TABLE prompt (id int PRIMARY KEY); SELECT quorum.replicate('prompt')}, 'ALTER TABLE prompt ADD note text',

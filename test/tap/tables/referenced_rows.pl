@@ -130,7 +130,7 @@ sub joins_after
 	return $messages;
 }
 like(
-	joins_after("SELECT quorum.join_cluster($arguments, keep_rows => true)",
+	joins_after("SELECT quorum.join_cluster($arguments, overwrite => true)",
 		'WITH renumbered AS (UPDATE users SET id = 30 WHERE id = 3) UPDATE api_key SET owner = 30 WHERE owner = 3', 'a join waits'),
 	qr/WARNING: [^\n]*node "n3".*Table public\.api_key references 1 row of public\.users that the cluster's rows change/s,
 	'with a warning of the deleted row');

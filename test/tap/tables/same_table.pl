@@ -173,14 +173,14 @@ my $new = $cluster->add_instance('n4', conf => $conf);
 $new->sql(qq{$types CREATE TYPE mood AS ENUM ('blue', 'ok'); CREATE TYPE size AS ENUM ('small', 'medium'); $tables
 	CREATE TABLE feed (owner int REFERENCES account); INSERT INTO feed VALUES (1); CREATE VIEW olds AS SELECT old FROM account});
 create($new, 'joined');
-my $join = sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', keep_rows => true)},
+my $join = sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', overwrite => true)},
 	$new->peer_conninfo, $origin->peer_conninfo(user => 'quorum_operator'));
 $new->refuses("a superuser's table is not altered for an ordinary role", $join, '55000', qr/"public\.handed" conflicts/);
 $new->sql('ALTER TABLE handed OWNER TO app');
 $new->refuses('a local view that blocks the change is found before the join', $join, '55000', qr/could not alter.*view public\.olds/s);
 is($new->sql('TABLE olds') . $origin->sql('SELECT count(*) FROM quorum.nodes'), 'kept3', 'the refusal changes nothing');
 $new->sql('DROP VIEW olds');
-$new->refuses('altering needs keep_rows', $join =~ s/true/false/r, '55000', qr/conflicts with a replicated table/);
+$new->refuses('altering needs overwrite', $join =~ s/true/false/r, '55000', qr/conflicts with a replicated table/);
 $new->sql('CREATE TABLE blocker (port int PRIMARY KEY, host text NOT NULL)');
 $new->refuses('a table that the cluster has never changed has no older version', $join, '55000', qr/"public\.blocker" conflicts/);
 $new->sql('DROP TABLE blocker');

@@ -180,7 +180,7 @@ $n3->start;
 $n3->refuses('a rejoin does not skip an upgrade that the node has missed', $rejoin, '55000', qr/suspended.*leave_cluster/s);
 $n3->sql('SELECT quorum.leave_cluster(force => true)');
 $n3->sql("$local $double");
-$n3->sql("SELECT quorum.join_cluster($arguments, keep_rows => true)", timeout => 120);
+$n3->sql("SELECT quorum.join_cluster($arguments, overwrite => true)", timeout => 120);
 $cluster->all_show($prices, 8, 'it joins after its upgrade');
 
 $n3->sql('CREATE VIEW secrets AS SELECT secret FROM plan');
@@ -201,7 +201,7 @@ $n3->refuses('a suspension during the rejoin counts too', $rejoin, '55000', qr/s
 $n3->sql('SELECT quorum.leave_cluster(force => true)');
 $n3->sql('ALTER TABLE plan DROP secret CASCADE');
 $n1->sql(q{SELECT quorum.remove_node('n3')});
-$n3->sql("SELECT quorum.join_cluster($arguments, keep_rows => true)", timeout => 120);
+$n3->sql("SELECT quorum.join_cluster($arguments, overwrite => true)", timeout => 120);
 
 $n1->sql('SELECT quorum.suspend_tables()');
 $cluster->wait_applied;

@@ -142,7 +142,7 @@ $third->sql('CREATE INDEX reciprocal ON names ((1 / (id - 7)))');
 $third->sql('SELECT quorum.leave_cluster()', timeout => 90);
 $third->{outside} = 1;
 $first->sql(q{INSERT INTO names VALUES (7, 'Carla')});
-$third->sql(q{SELECT quorum.join_cluster('n3', '} . $third->peer_conninfo . q{', via => '} . $first->peer_conninfo(user => 'quorum_operator') . q{', keep_rows => true)}, timeout => 120);
+$third->sql(q{SELECT quorum.join_cluster('n3', '} . $third->peer_conninfo . q{', via => '} . $first->peer_conninfo(user => 'quorum_operator') . q{', overwrite => true)}, timeout => 120);
 delete $third->{outside};
 $cluster->assert_same_digest('names', 'a copy of the tables is not held up by an index of this node');
 is($third->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'reciprocal'::regclass}), 'f', 'which is marked invalid');

@@ -96,7 +96,7 @@ $n3->sql('SELECT quorum.leave_cluster()', timeout => 60);
 is(increments($n3), '1', 'a node that left has ordinary sequences');
 $n3->sql(q{INSERT INTO ordinary (v) VALUES ('of its own')});
 @clients = start_clients(\@for_a_while, $n1, $n2);
-$n3->sql("SELECT quorum.join_cluster('n3', '" . $n3->peer_conninfo . "', via => '" . $n1->peer_conninfo(user => 'quorum_operator') . "', keep_rows => true)", timeout => 120);
+$n3->sql("SELECT quorum.join_cluster('n3', '" . $n3->peer_conninfo . "', via => '" . $n1->peer_conninfo(user => 'quorum_operator') . "', overwrite => true)", timeout => 120);
 delete $n3->{outside};
 no_client_has_an_error('while it joins again', @clients);
 QuorumCluster::wait_until('the copy', sub { $n3->sql('SELECT quorum.is_ready()') eq 't' });
