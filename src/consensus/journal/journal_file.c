@@ -24,6 +24,7 @@
 #include "utils/wait_event.h"
 
 #include "base/node/former_member.h"
+#include "base/util/require.h"
 #include "base/util/wait_events.h"
 #include "consensus/journal/journal_state.h"
 
@@ -282,7 +283,7 @@ journal_sync(Journal *journal)
 {
 	JournalBatch *batch;
 
-	Assert(journal->writer == NULL);
+	Require(journal->writer == NULL);
 	batch = close_batch(journal);
 	if (batch != NULL)
 		sync_batch(journal, batch);
@@ -317,7 +318,7 @@ journal_pad_if_empty(Journal *journal)
 	JournalBatch *batch = journal->filling;
 	size_t		length = journal_record_bytes(0);	/* there is always room for a SEGMENT_END */
 
-	Assert(journal->syncing == NULL);
+	Require(journal->syncing == NULL);
 	if (batch->used != 0)
 		return false;
 	reserve(batch, length);

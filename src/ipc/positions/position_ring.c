@@ -31,6 +31,7 @@
 #include "base/catalog/state_damage.h"
 #include "base/util/compat.h"
 #include "base/util/relcache_callbacks.h"
+#include "base/util/require.h"
 #include "base/util/table_pages.h"
 #include "ipc/positions/position_ring.h"
 #include "ipc/positions/position_versions.h"
@@ -176,7 +177,7 @@ position_ring_update(uint64 index)
 	 * granted before this one is.  So the update never waits for a row lock.
 	 */
 	Assert(proposal_is_granted(MyProcPid));
-	Assert(index > turn_applied_index() && index <= turn_applied_index() + COMMIT_WINDOW);
+	Require(index > turn_applied_index() && index <= turn_applied_index() + COMMIT_WINDOW);
 	Assert(new_place < 0);
 	if (!OidIsValid(position_ring_relid()))
 		AcceptInvalidationMessages();	/* the extension was just updated */

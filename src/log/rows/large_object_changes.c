@@ -30,6 +30,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/util/compat.h"
+#include "base/util/require.h"
 #include "log/entries/writeset.h"
 #include "log/rows/large_object_changes.h"
 
@@ -58,7 +59,7 @@ large_object_encoder_begin(LargeObjectEncoder *encoder, Snapshot snapshot, Large
 void
 large_object_encoder_end(LargeObjectEncoder *encoder)
 {
-	Assert(encoder->page_count == 0);
+	Require(encoder->page_count == 0);
 	pfree(encoder->operation.data);
 	MemoryContextDelete(encoder->scratch);
 	UnregisterSnapshot(encoder->snapshot);
@@ -67,7 +68,7 @@ large_object_encoder_end(LargeObjectEncoder *encoder)
 static void
 begin_operation(LargeObjectEncoder *encoder, Oid object, LargeObjectStep step)
 {
-	Assert(encoder->page_count == 0);
+	Require(encoder->page_count == 0);
 	resetStringInfo(&encoder->operation);
 	pq_sendbyte(&encoder->operation, WRITESET_LARGE_OBJECT);
 	pq_sendint64(&encoder->operation, object);

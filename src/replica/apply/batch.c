@@ -14,6 +14,7 @@
 #include "base/catalog/instance.h"
 #include "base/node/shmem.h"
 #include "base/util/monotonic_clock.h"
+#include "base/util/require.h"
 #include "base/util/worker_step.h"
 #include "ipc/flow/flow_control.h"
 #include "ipc/positions/position.h"
@@ -145,10 +146,10 @@ batch_apply_entry(Batch *batch, const LogItem *item, bool *is_last)
 {
 	SearchEffort effort;
 
-	Assert(item->index > batch->last_index && item->index > turn_applied_index());
+	Require(item->index > batch->last_index && item->index > turn_applied_index());
 
 	/* An entry that was chosen without a local owner never gets one, or it would commit twice. */
-	Assert(!turn_is_owned(item->index));
+	Require(!turn_is_owned(item->index));
 	if (!apply_entry(batch, item, is_last))
 	{
 		Assert(batch->applied_entries > 0); /* or the caller would never get past it */
@@ -185,8 +186,8 @@ batch_commit(Batch *batch, uint64 entries)
 	uint64		rows = parallel_apply_finish(last_index, entries);
 
 	/* A database worker has no first_index: it commits ahead, and the apply worker passes its entries. */
-	Assert(own_database_tag() != 0 ? last_index > turn_applied_index() : batch->first_index == turn_applied_index() + 1);
-	Assert(!turn_is_suspended() && !apply_is_tentative);
+	Require(own_database_tag() != 0 ? last_index > turn_applied_index() : batch->first_index == turn_applied_index() + 1);
+	Require(!turn_is_suspended() && !apply_is_tentative);
 	apply_note_entry(last_index, 0);
 	position_update(last_index);
 	row_apply_close_tables();

@@ -14,6 +14,7 @@
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/error_names.h"
+#include "base/util/require.h"
 #include "log/entries/notification.h"
 #include "log/entries/subscription_progress.h"
 #include "log/entries/token_rows.h"
@@ -282,8 +283,8 @@ void
 operation_apply(const Operation *operation)
 {
 	const OperationKind *kind = operation_kind(operation->kind);
-	LocalTransactionId transaction PG_USED_FOR_ASSERTS_ONLY = LOCAL_XID(MyProc);
-	Oid			user PG_USED_FOR_ASSERTS_ONLY = GetUserId();
+	LocalTransactionId transaction = LOCAL_XID(MyProc);
+	Oid			user = GetUserId();
 
 	Assert(IsTransactionState());
 
@@ -291,7 +292,7 @@ operation_apply(const Operation *operation)
 	Assert(lock_checks_are_running());
 
 	/* The permission to drop local objects ends with the resync for which it was given. */
-	Assert(!table_dependents_may_drop());
+	Require(!table_dependents_may_drop());
 
 	if (kind->flags & OPERATION_CONTROL)
 	{
@@ -306,8 +307,8 @@ operation_apply(const Operation *operation)
 		kind->apply(operation);
 
 	/* An entry commits with its position, or not at all.  The next operation may be another role's. */
-	Assert(LOCAL_XID(MyProc) == transaction && !IsSubTransaction());
-	Assert(GetUserId() == user && !InSecurityRestrictedOperation());
+	Require(LOCAL_XID(MyProc) == transaction && !IsSubTransaction());
+	Require(GetUserId() == user && !InSecurityRestrictedOperation());
 
 	/*
 	 * Each operation sees the effects of those before it.  This does nothing after an operation that

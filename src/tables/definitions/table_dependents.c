@@ -20,6 +20,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/owner_privileges.h"
 #include "base/util/relation_name.h"
+#include "base/util/require.h"
 #include "tables/apply_internal.h"
 #include "tables/definitions/table_dependents.h"
 
@@ -191,7 +192,7 @@ still_exists(const ObjectAddress *object)
 static void
 drop_dependent(const Dependent *dependent)
 {
-	Assert(may_drop);
+	Require(may_drop);
 
 	/* It may have been dropped with an earlier one, or by its user. */
 	AcquireDeletionLock(&dependent->address, 0);

@@ -54,6 +54,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/attempt.h"
+#include "base/util/require.h"
 #include "base/util/run_sql.h"
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
@@ -478,7 +479,7 @@ rebuild(const IndexNote *request, MemoryContext context)
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());	/* as for any statement; CONCURRENTLY pops it */
-	Assert(XactReadOnly);		/* what the owner's functions wrote would not be replicated */
+	Require(XactReadOnly);		/* what the owner's functions wrote would not be replicated */
 	if (!is_concurrent)
 		(void) set_config_option("lock_timeout", REINDEX_LOCK_TIMEOUT, PGC_SUSET, PGC_S_SESSION,
 								 GUC_ACTION_LOCAL, true, 0, false);

@@ -39,6 +39,7 @@
 #include "base/util/attempt.h"
 #include "base/util/own_locks.h"
 #include "base/util/owner_privileges.h"
+#include "base/util/require.h"
 #include "tables/apply_internal.h"
 #include "tables/indexes/index_notes.h"
 #include "tables/indexes/own_indexes.h"
@@ -199,14 +200,12 @@ own_indexes_note_commit(void)
 	}
 }
 
-#ifdef USE_ASSERT_CHECKING
 /* Index expressions are the owner's code, and this process is a superuser. */
 static bool
 runs_as_owner(Relation table)
 {
 	return GetUserId() == table->rd_rel->relowner && InSecurityRestrictedOperation();
 }
-#endif
 
 static void
 work_on(Relation index, bool is_own)
@@ -234,7 +233,7 @@ own_indexes_open(ResultRelInfo *table)
 	ListCell   *cell;
 	bool	   *are_own;
 
-	Assert(runs_as_owner(table->ri_RelationDesc));
+	Require(runs_as_owner(table->ri_RelationDesc));
 	if (to_invalidate != NIL)
 		invalidate_failed(table->ri_RelationDesc);
 	indexes = RelationGetIndexList(table->ri_RelationDesc);
@@ -296,7 +295,7 @@ own_indexes_insert(ResultRelInfo *table, const bool *are_own, TupleTableSlot *ro
 	RelationPtr indexes = table->ri_IndexRelationDescs;
 	IndexInfo **infos = table->ri_IndexRelationInfo;
 
-	Assert(runs_as_owner(table->ri_RelationDesc));
+	Require(runs_as_owner(table->ri_RelationDesc));
 	table->ri_NumIndices = 1;
 	for (int i = 0; i < count; i++)
 	{

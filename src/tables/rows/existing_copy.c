@@ -16,6 +16,7 @@
 
 #include "base/util/error_names.h"
 #include "base/util/own_locks.h"
+#include "base/util/require.h"
 #include "log/rows/table_rows.h"
 #include "tables/apply_internal.h"
 #include "tables/rows/existing_copy.h"
@@ -62,7 +63,7 @@ existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite)
 	const TableSum *sum = existing_copy_sums(relid, 0);
 
 	/* The checksum decides what is kept or deleted, so no row may change after it was computed. */
-	Assert(own_locks_include(relid, AccessExclusiveLock));
+	Require(own_locks_include(relid, AccessExclusiveLock));
 	if (table_sum_equal(sum, &table->sum))
 		note_kept(table->table_id);
 	else if (sum->row_count > 0)

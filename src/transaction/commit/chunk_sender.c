@@ -27,6 +27,7 @@
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
 #include "base/util/file_bytes.h"
+#include "base/util/require.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/flow/bulk_flow.h"
@@ -177,7 +178,7 @@ poll_chunk(RingEntry *place)
 		return;
 
 	/* This chunk was sent only after the last one of its ring entry was chosen. */
-	Assert(log_index > place->log_index);
+	Require(log_index > place->log_index);
 	place->log_index = log_index;
 	if (place->number == 0)
 		sender.first_index = log_index;
@@ -296,8 +297,8 @@ name_chunks(WriteSetHeader *last)
 		const RingEntry *place = &sender.ring[(sender.chunk_count - 1 - i) % CHUNKS_IN_FLIGHT];
 
 		/* While a chunk is in flight, its ring entry has the index of an older one, unless it is the first. */
-		Assert(place->number == sender.chunk_count - 1 - i);
-		Assert(place->slot == NO_SLOT ? place->log_index != 0 : sender.chunk_count == 1);
+		Require(place->number == sender.chunk_count - 1 - i);
+		Require(place->slot == NO_SLOT ? place->log_index != 0 : sender.chunk_count == 1);
 		last->newest_pieces[i] = place->log_index;
 	}
 }

@@ -21,6 +21,7 @@
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
+#include "base/util/require.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/abandoned_commits.h"
 #include "log/entries/subscription_progress.h"
@@ -144,8 +145,8 @@ write_set_encode(StringInfo payload, const WriteSetHeader *chunks)
 	uint64		base;
 
 	/* A chunk that was left in flight for a request has been awaited since. */
-	Assert(chunks == NULL || chunks->piece_count == 0 || chunks->newest_pieces[0] != 0);
-	Assert(chunks != NULL || !capture_makes_table());
+	Require(chunks == NULL || chunks->piece_count == 0 || chunks->newest_pieces[0] != 0);
+	Require(chunks != NULL || !capture_makes_table());
 	capture_check_completeness();
 	writeset_begin(payload);
 	key_count = certified_keys_encode(payload, token_promise_highest_base(), &base);

@@ -15,6 +15,7 @@
 
 #include "utils/memutils.h"
 
+#include "base/util/require.h"
 #include "ipc/apply/open_requests.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
@@ -130,7 +131,7 @@ confirm_request_serve(const LogItem *item, const ConfirmRequest *request)
 	Served	   *served = served_of(request->chunks.piece_group);
 
 	/* The answer is valid only if this node has all that the transaction has seen. */
-	Assert(item->index == turn_applied_index() + 1);
+	Require(item->index == turn_applied_index() + 1);
 	if (!served->has_answer)
 	{
 		uint32		tag = tag_of_request(request);

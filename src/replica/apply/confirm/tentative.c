@@ -12,6 +12,7 @@
 
 #include "commands/sequence.h"
 
+#include "base/util/require.h"
 #include "ipc/positions/position.h"
 #include "log/sequences/named_sequences.h"
 #include "log/sequences/sequence_place.h"
@@ -23,7 +24,7 @@
 void
 tentative_begin(void)
 {
-	Assert(!apply_is_tentative);	/* the reset would hide a nextval() */
+	Require(!apply_is_tentative);	/* the reset would hide a nextval() */
 	ResetSequenceCaches();		/* for sequence_nextval_was_called() */
 	apply_is_tentative = true;
 }

@@ -13,6 +13,7 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/util/error_names.h"
+#include "base/util/require.h"
 #include "base/util/wait.h"
 #include "base/util/worker_cleanup.h"
 #include "ipc/apply/worker_slots.h"
@@ -250,7 +251,7 @@ round_apply(uint64 first_index, uint64 last_index, uint64 failed_index, bool may
 	int64		began_us = monotonic_us();
 	int			count;
 
-	Assert(first_index == turn_applied_index() + 1 && first_index <= last_index);
+	Require(first_index == turn_applied_index() + 1 && first_index <= last_index);
 	Assert(!has_error);			/* or the next error would be taken for a database worker's */
 
 	/* The home database may need several transactions or attempts for one round. */

@@ -26,6 +26,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/util/compat.h"
 #include "base/util/owner_privileges.h"
+#include "base/util/require.h"
 #include "ipc/flow/flow_control.h"
 #include "log/markers/marked_commits.h"
 #include "log/rows/writeset_row.h"
@@ -230,7 +231,7 @@ parallel_batch_run_serially(void)
 		flow_control_count_work(change->length);
 	}
 	mark_ended_entries(current->change_count);
-	Assert(current->ends.cursor == current->ends.len);
+	Require(current->ends.cursor == current->ends.len);
 	row_apply_close_tables();
 	current = NULL;
 }
@@ -261,7 +262,7 @@ measure_buckets(ChangeBucket *buckets)
 		int			bucket = bucket_of(change_at(i));
 
 		/* Unless the workers only prefetch, a change without a bucket would be lost. */
-		Assert(bucket != NO_BUCKET || current->only_prefetch);
+		Require(bucket != NO_BUCKET || current->only_prefetch);
 
 		/* Invariant 3.  No operation has closed the table since its changes were collected. */
 		Assert(!RelationHasReferenceCountZero(change_at(i)->table->relation));
@@ -298,7 +299,7 @@ copy_changes(const ChangeBucket *buckets, char *target)
 		}
 		source += length;
 	}
-	Assert(source == current->bytes.data + current->bytes.len);
+	Require(source == current->bytes.data + current->bytes.len);
 }
 
 static int

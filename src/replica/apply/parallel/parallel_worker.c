@@ -28,6 +28,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/util/compat.h"
 #include "base/util/owner_privileges.h"
+#include "base/util/require.h"
 #include "ipc/flow/flow_control.h"
 #include "log/rows/writeset_row.h"
 #include "replica/apply/apply_process.h"
@@ -182,8 +183,8 @@ apply_buckets(void)
 	static PQcommMethods methods;
 
 	/* With the guards off, a worker without the leader's transaction ID would assign one of its own. */
-	Assert(TransactionIdIsValid(GetCurrentTransactionIdIfAny()));
-	Assert(!XLogLogicalInfoActive());
+	Require(TransactionIdIsValid(GetCurrentTransactionIdIfAny()));
+	Require(!XLogLogicalInfoActive());
 	if (shared->uses_page_locks)
 		leave_lock_group();
 	worker_number = ParallelWorkerNumber;

@@ -44,6 +44,7 @@
 #include "base/node/workers.h"
 #include "base/util/file_bytes.h"
 #include "base/util/lock_blockers.h"
+#include "base/util/require.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "base/util/worker_cleanup.h"
@@ -401,7 +402,7 @@ note_request(const LogItem *item)
 static void
 confirm(void)
 {
-	Assert(!streamed.must_wait && !has_next_chunk());
+	Require(!streamed.must_wait && !has_next_chunk());
 	if (!streamed.has_confirmed)
 	{
 		streamed.stream.is_ended = true;
@@ -516,8 +517,8 @@ finish(uint64 entry_index)
 	PopActiveSnapshot();
 
 	/* Nothing else moves the applied index between the handover and this commit. */
-	Assert(turn_applied_index() + 1 == entry_index && !turn_is_suspended());
-	Assert(!apply_is_tentative);
+	Require(turn_applied_index() + 1 == entry_index && !turn_is_suspended());
+	Require(!apply_is_tentative);
 	streamed.committing_index = entry_index;
 	CommitTransactionCommand();
 	if (streamed.is_confirming)

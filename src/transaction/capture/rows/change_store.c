@@ -21,6 +21,7 @@
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 
+#include "base/util/require.h"
 #include "log/entries/chunk.h"
 #include "transaction/capture/rows/change_store.h"
 
@@ -202,8 +203,8 @@ change_store_end_change(uint32 places_before, bool joins)
 	}
 
 	/* Invariant 1: what a failed change left in the stream was discarded with its savepoint. */
-	Assert(run->offset + run->length == (store.file != NULL ? store.file_length : (uint64) store.change_begin));
-	Assert(run->offset == (run == store.runs ? 0 : run[-1].offset + run[-1].length));
+	Require(run->offset + run->length == (store.file != NULL ? store.file_length : (uint64) store.change_begin));
+	Require(run->offset == (run == store.runs ? 0 : run[-1].offset + run[-1].length));
 	run->length += sizeof(uint32) + length;
 	store.change_count++;
 	if (store.file != NULL)
@@ -273,7 +274,7 @@ change_store_put_all(StringInfo payload, const uint32 *order)
 		const char *change = store.data.data + run->offset;
 		const char *end = change + run->length;
 
-		Assert(run->offset + run->length <= (uint64) store.data.len);
+		Require(run->offset + run->length <= (uint64) store.data.len);
 		while (change < end)
 		{
 			uint32		length;
