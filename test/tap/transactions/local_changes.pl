@@ -18,20 +18,6 @@ $cluster->wait_applied;
 $_->sql('CREATE TABLE job (id int); CREATE UNLOGGED TABLE cache (id int)') foreach $node, $leader;
 
 my $IMPATIENT = q{SET quorum.read_consistency = local; SET quorum.commit_timeout = '200ms'};
-my @listeners = map { WaitingSession->new($_) } $node, $other;
-$_->run('LISTEN jobs') foreach @listeners;
-
-sub received_up_to
-{
-	my ($listener, $last) = @_;
-	my @payloads;
-	QuorumCluster::wait_until("the notification $last", sub {
-		$listener->run('SELECT 1');
-		push @payloads, $listener->output =~ /^Asynchronous notification "jobs" with payload "(.*)" received/mg;
-		return @payloads && $payloads[-1] eq $last;
-	});
-	return "@payloads";
-}
 
 # Returns a session whose COMMIT is in the log, and waits for apply.
 sub committing
@@ -50,12 +36,7 @@ sub committing
 my %waiting;
 $node->without_apply(sub {
 	$leader->sql('INSERT INTO account VALUES (1)');
-	$node->sql("$IMPATIENT; BEGIN; INSERT INTO job VALUES ($_); NOTIFY jobs, '$_'; COMMIT") foreach 1 .. 3;
-	$node->sql(q{BEGIN; INSERT INTO job VALUES (0); NOTIFY jobs, 'rolled back'; ROLLBACK});
-	ok(!$node->query(q{BEGIN; INSERT INTO job VALUES (0); NOTIFY jobs, 'failed';
-		CREATE TEMP TABLE a (id int PRIMARY KEY) ON COMMIT DELETE ROWS; CREATE TEMP TABLE b (id int REFERENCES a);
-		COMMIT})->{ok}, 'a COMMIT fails after its notifications were prepared');
-	is(received_up_to($_, 3), '1 2 3', 'a local transaction notifies without waiting for apply') foreach @listeners;
+	$node->sql("$IMPATIENT; BEGIN; INSERT INTO job VALUES ($_); NOTIFY jobs; COMMIT") foreach 1 .. 3;
 
 	%waiting = (
 		'a row' => committing('INSERT INTO job VALUES (4); INSERT INTO account VALUES (4)'),
@@ -71,16 +52,6 @@ $node->without_apply(sub {
 is($waiting{$_}->outcome, '00000', "a COMMIT with local changes waits for apply: $_") foreach sort keys %waiting;
 is($node->sql('SELECT array_agg(id ORDER BY id), (TABLE cache), (SELECT count(*) FROM created) FROM job'),
 	'{1,2,3,4,7}|5|0', 'and they are all there');
-$node->sql(q{NOTIFY jobs, 'end'});
-is(received_up_to($_, 'end'), 'end', 'no notification comes twice, or without its commit') foreach @listeners;
-
-$node->sql(q{BEGIN; INSERT INTO job VALUES (10);
-	SELECT count(pg_notify('jobs', repeat('x', 5000) || i)) FROM generate_series(1, 70) AS i; NOTIFY jobs, 'large'; COMMIT});
-is(received_up_to($_, 'large') =~ s/x//gr, join(' ', 1 .. 70, 'large'), 'notifications may exceed one log entry')
-  foreach @listeners;
-
-$node->sql(q{BEGIN; SET LOCAL quorum.token = 'job 11'; INSERT INTO job VALUES (11); NOTIFY jobs; COMMIT});
-is($other->sql(q{SELECT outcome FROM quorum.outcome('job 11')}), 'committed', 'an idempotency key is still recorded');
 
 # ---- the quorum is lost
 
@@ -104,5 +75,5 @@ QuorumCluster::wait_until('the outcome', sub {
 });
 like($answer->{rows}, qr/^(?:unknown\n1|rejected\n0)$/, 'a part of a transaction is not reported as committed');
 
-$_->finish foreach @listeners, $session, values %waiting;
+$_->finish foreach $session, values %waiting;
 done_testing();

@@ -8,7 +8,7 @@ use QuorumCluster;
 use WaitingSession;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.heartbeat_interval = 400ms\nquorum.election_timeout = 2s");
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.heartbeat_interval = 400ms\nquorum.election_timeout = 2s");
 my $leader = $cluster->wait_for_leader;
 my ($node, $other) = $cluster->followers;
 $_->sql(q{
@@ -18,7 +18,8 @@ $_->sql(q{
 $leader->sql(q{
 	CREATE TABLE t (id int PRIMARY KEY, v text);
 	CREATE TRIGGER tell AFTER INSERT ON t FOR EACH ROW WHEN (new.v = 'told') EXECUTE FUNCTION tell();
-	SELECT quorum.replicate('t')});
+	CREATE TABLE mark (id int PRIMARY KEY);
+	SELECT quorum.replicate_tables('{t, mark}')});
 $cluster->wait_applied;
 
 my @listeners = map { WaitingSession->new($_) } $leader, $node, $other;
@@ -32,7 +33,7 @@ sub heard
 	my ($notifier, @hearing) = @_;
 	my $mark = 'mark ' . ++$marks;
 	my @heard;
-	$notifier->sql("NOTIFY news, '$mark'");
+	$notifier->sql("BEGIN; INSERT INTO mark VALUES ($marks); NOTIFY news, '$mark'; COMMIT");
 	foreach my $listener (@hearing)
 	{
 		my @payloads;
@@ -56,6 +57,27 @@ sub all_hear
 	return;
 }
 
+# ---- an independent server's local work stays local
+$node->sql(q{
+	CREATE TABLE job (id int);
+	CREATE TRIGGER tell AFTER INSERT ON job FOR EACH ROW EXECUTE FUNCTION tell()});
+foreach my $sql (q{NOTIFY news, 'row 1'}, 'INSERT INTO job VALUES (1)',
+	q{BEGIN; SET LOCAL quorum.token = 'job'; INSERT INTO job VALUES (1); COMMIT},
+	q{BEGIN; SELECT FROM mark FOR UPDATE; INSERT INTO job VALUES (1); COMMIT},
+	q{BEGIN; INSERT INTO job VALUES (1); SAVEPOINT s; INSERT INTO t VALUES (1); ROLLBACK TO s; COMMIT})
+{
+	$node->sql($sql);
+	is(heard($node, @listeners), "\nrow 1\n", "only its own server hears: $sql");
+}
+all_hear(q{BEGIN; INSERT INTO t VALUES (5); NOTIFY news, 'marked'; COMMIT}, 'marked', 'with a write to a marked table');
+
+# ---- a replicated database
+$node->sql('DROP TABLE job');
+$leader->sql(q{SELECT quorum.unreplicate('t'), quorum.unreplicate('mark')});
+$cluster->wait_applied;
+$_->sql('DROP TABLE t, mark; DROP FUNCTION tell, tell_in_sql, tell_in_body') foreach $node, $other;
+$leader->sql('SELECT quorum.replicate_database()');
+$cluster->wait_applied;
 all_hear(q{NOTIFY news, 'hello'}, 'hello', 'NOTIFY');
 all_hear(q{SELECT pg_notify('news', v) FROM (VALUES ('one'), ('two')) AS s (v)}, 'one / two', 'pg_notify() in a query');
 all_hear(q{SELECT tell_in_sql('in SQL')}, 'in SQL', 'a function in SQL');
@@ -69,6 +91,20 @@ all_hear(q{BEGIN READ ONLY; NOTIFY news, 'read only'; COMMIT}, 'read only', 'a t
 all_hear(q{BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT count(*) FROM t; NOTIFY news, 'serializable'; COMMIT}, 'serializable', 'a serializable one');
 is($node->query(q{SELECT pg_notify('', 'x')})->{sqlstate}, '22023', 'a wrong channel is refused as by the server');
 is($node->query(q{SELECT pg_notify('news', repeat('x', 8000))})->{sqlstate}, '22023', 'and too long a text');
+
+my $local_change = 'BEGIN; CREATE TEMP TABLE scratch () ON COMMIT DROP';
+$node->without_apply(sub {
+	$leader->sql('INSERT INTO t VALUES (6)');
+	$node->sql("SET quorum.read_consistency = local; $local_change; NOTIFY news, 'local'; COMMIT", timeout => 10);
+});
+all_hear('SELECT 1', 'local', 'a transaction with only local changes does not wait for apply');
+ok(!$node->query("$local_change; NOTIFY news, 'failed';
+	CREATE TEMP TABLE a (id int PRIMARY KEY) ON COMMIT DELETE ROWS; CREATE TEMP TABLE b (id int REFERENCES a);
+	COMMIT")->{ok}, 'a COMMIT fails after its notifications were prepared');
+$node->sql("$local_change; SELECT count(pg_notify('news', repeat('x', 5000) || i)) FROM generate_series(1, 70) AS i; COMMIT");
+is(heard($node, @listeners) =~ s/x//gr, join("\n", (join(' / ', 1 .. 70)) x 3), 'notifications may exceed one log entry');
+$node->sql("$local_change; SET LOCAL quorum.token = 'job 11'; NOTIFY other; COMMIT");
+is($other->sql(q{SELECT outcome FROM quorum.outcome('job 11')}), 'committed', 'an idempotency key is still recorded');
 
 # Two transactions that say the same are two notifications, also where they are applied together.
 $other->without_apply(sub { $node->sql(q{NOTIFY news, 'again'}) foreach 1 .. 3; });

@@ -34,6 +34,7 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
@@ -174,15 +175,17 @@ warn_of_local_delivery(void)
 /*
  * Must the notifications go into the write set?  In single-primary mode all listeners are on the
  * primary, so the log needs notifications only along with rows, in case another process applies the
- * transaction.  Without a quorum, the transaction may have nothing to do with replicated tables, so
- * it continues with a warning.
+ * transaction.  On an independent server, a transaction that writes no replicated table is local
+ * work.  Without a quorum, the transaction may have nothing to do with replicated tables, so it
+ * continues with a warning.
  */
 static bool
 are_for_others(void)
 {
 	if (!capture_is_empty())
 		return true;
-	if (writer_is_single_primary() || *(volatile int *) &QuorumShmem->status.member_count < 2)
+	if (writer_is_single_primary() || !database_is_replicated() ||
+		*(volatile int *) &QuorumShmem->status.member_count < 2)
 		return false;
 	if (gate_is_open())
 		return true;

@@ -5,8 +5,9 @@
  * PostgreSQL holds notifications until commit, and then delivers them to local listeners.  In
  * multi-primary mode they also go into the write set, so that listeners on other nodes receive
  * them.  If a backend abandons its transaction, the process that applies it sends them instead.
- * A transaction that has only local changes does not wait for the log: its notifications follow the
- * commit, in an entry of their own.
+ * On an independent server, they leave only with a write to a replicated table.  In a replicated
+ * database, a transaction that has only local changes does not wait for the log: its notifications
+ * follow the commit, in an entry of their own.
  *
  * The queue may be full at commit.  The quorum has agreed by then, so this is checked earlier.
  */
