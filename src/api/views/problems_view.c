@@ -19,6 +19,7 @@
 #include "ipc/status/known_nodes.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/sessions/refusal.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_problems);
 PG_FUNCTION_INFO_V1(quorum_clone_request);
@@ -46,22 +47,41 @@ remedy_for(ProblemKind kind, bool is_witness)
 }
 
 static void
+put_problem(ReturnSetInfo *result, const char *node_name, const ProblemKindRow *kind, const char *detail,
+			const char *remedy)
+{
+	RowBuilder	row = {0};
+
+	put_text(&row, node_name);
+	put_text(&row, kind->name);
+	put(&row, BoolGetDatum(kind->hands_over));
+	put_text(&row, kind->text);
+	put_foreign_text(&row, detail);
+	put_text(&row, remedy);
+	tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
+}
+
+static void
 put_problems(ReturnSetInfo *result, const char *node_name, bool is_witness, const NodeProblems *problems)
 {
 	for (int kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
-	{
-		RowBuilder	row = {0};
+		if ((problems->kinds & PROBLEM_BIT(kind)) != 0)
+			put_problem(result, node_name, &problem_kinds[kind], problems->details[kind],
+						remedy_for((ProblemKind) kind, is_witness));
+}
 
-		if ((problems->kinds & PROBLEM_BIT(kind)) == 0)
-			continue;
-		put_text(&row, node_name);
-		put_text(&row, problem_kinds[kind].name);
-		put(&row, BoolGetDatum(problem_kinds[kind].hands_over));
-		put_text(&row, problem_kinds[kind].text);
-		put_foreign_text(&row, problems->details[kind]);
-		put_text(&row, remedy_for((ProblemKind) kind, is_witness));
-		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
-	}
+/* Such a server has no name, and sends no reports. */
+static void
+put_detached(ReturnSetInfo *result)
+{
+	static const ProblemKindRow kind = {
+		.name = "not_a_member",
+		.text = "has marked tables, but is in no cluster",
+		.hands_over = true
+	};
+
+	put_problem(result, NULL, &kind, "the server is a promoted standby or a restored backup, or has lost "
+				"its directory pg_quorum", DETACHED_REMEDY);
 }
 
 /* Returns the detail, if some node's link to this member is refused because the member has lost its state. */
@@ -113,6 +133,8 @@ quorum_node_problems(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	shmem_get_status(status);
 	count = known_nodes_get(nodes);
+	if (server_is_detached())
+		put_detached(result);
 	if (status->member_count == 0)
 		put_own_lost_state(result);
 	for (int m = 0; m < status->member_count; m++)

@@ -11,6 +11,7 @@
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
+#include "storage/sinvaladt.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
@@ -22,10 +23,17 @@
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/late_barrier.h"
 #include "transaction/reads/lock_yield.h"
+#include "transaction/sessions/refusal.h"
 #include "transaction/sessions/writer.h"
 
-/* For each backend, by its place in ProcGlobal: is the snapshot of its parallel query covered? */
-static bool *covered_leaders = NULL;
+/* What the processes that get a backend's snapshot must know about it. */
+typedef struct SharedSnapshots
+{
+	bool		parallel_query_is_covered;
+	LocalTransactionId stale_export;	/* has exported a snapshot that no quorum has confirmed */
+} SharedSnapshots;
+
+static SharedSnapshots *shared_snapshots = NULL;	/* by the backend's place in ProcGlobal */
 
 /* These are about the current statement. */
 static bool has_waited = false;
@@ -35,18 +43,26 @@ static uint64 read_index = 0;
 
 static TimestampTz prepared_at = 0; /* when the message arrived that statement_prepare() has seen */
 static LocalTransactionId covered_transaction = InvalidLocalTransactionId;
+static LocalTransactionId importing_transaction = InvalidLocalTransactionId;
 
 static Size
 shared_size(void)
 {
-	return MaxBackends * sizeof(bool);
+	return MaxBackends * sizeof(SharedSnapshots);
 }
 
 const SharedArea late_barrier_area = {
 	.name = "pg_quorum late barriers",
-	.pointer = &covered_leaders,
+	.pointer = &shared_snapshots,
 	.get_size = shared_size
 };
+
+static SharedSnapshots *
+snapshots_of(const PGPROC *backend)
+{
+	Assert(backend - ProcGlobal->allProcs < MaxBackends);
+	return &shared_snapshots[backend - ProcGlobal->allProcs];
+}
 
 /* ---- the start of a statement ---- */
 
@@ -130,26 +146,72 @@ transaction_note_covered(void)
 	covered_transaction = LOCAL_XID(MyProc);
 }
 
-/* No hook shows whether CREATE_REPLICATION_SLOT has set the snapshot; it requires that level. */
+/*
+ * Has the client asked for an earlier moment?  No hook shows whether CREATE_REPLICATION_SLOT has set
+ * the snapshot, but it requires that isolation level.
+ */
+static bool
+snapshot_is_chosen(void)
+{
+	return importing_transaction == LOCAL_XID(MyProc) ||
+		(MyBackendType == B_WAL_SENDER && XactIsoLevel == XACT_REPEATABLE_READ);
+}
+
+/* A chosen snapshot needs no wait, but a server that is cut off from its cluster serves none. */
 static bool
 transaction_is_covered(void)
 {
-	return covered_transaction == LOCAL_XID(MyProc) ||
-		(MyBackendType == B_WAL_SENDER && XactIsoLevel == XACT_REPEATABLE_READ);
+	return covered_transaction == LOCAL_XID(MyProc) || (snapshot_is_chosen() && node_has_quorum());
 }
 
 void
 transaction_check_snapshot(Snapshot snapshot)
 {
 	Assert(IsolationUsesXactSnapshot());
-	if (transaction_is_covered())
-		return;
-	if (!has_waited)
-		has_waited_late = statement_wait_for_quorum(READ_CHOSEN);
-	if (!has_waited)
-		report_no_linearizable_read();
-	require_read_index(snapshot);
+	if (!transaction_is_covered())
+	{
+		if (!has_waited)
+			has_waited_late = statement_wait_for_quorum(READ_CHOSEN);
+		if (!has_waited)
+			report_no_linearizable_read();
+		if (!snapshot_is_chosen())
+			require_read_index(snapshot);
+	}
 	transaction_note_covered();
+}
+
+/* ---- exported snapshots ---- */
+
+void
+transaction_note_export(void)
+{
+	bool		is_current = !IsolationUsesXactSnapshot() ? has_waited :
+		covered_transaction == LOCAL_XID(MyProc) || snapshot_is_chosen();
+
+	if (!is_current)
+		snapshots_of(MyProc)->stale_export = LOCAL_XID(MyProc);
+}
+
+/* An identifier begins with the exporter's virtual transaction ID. */
+bool
+exported_snapshot_is_stale(const char *identifier)
+{
+	unsigned int number;
+	unsigned int transaction;
+	const PGPROC *exporter;
+
+	/* NOLINTNEXTLINE(cert-err34-c): the server refuses a malformed identifier */
+	if (sscanf(identifier, "%X-%X", &number, &transaction) != 2 || number > MaxBackends)
+		return false;
+	exporter = BackendIdGetProc(number + (PG_VERSION_NUM >= 170000 ? 1 : 0));
+	return exporter != NULL && exporter - ProcGlobal->allProcs < MaxBackends &&
+		snapshots_of(exporter)->stale_export == transaction;
+}
+
+void
+transaction_note_import(void)
+{
+	importing_transaction = LOCAL_XID(MyProc);
 }
 
 /* ---- inside a statement ---- */
@@ -182,8 +244,7 @@ late_barrier_call(void)
 void
 late_barrier_inform_workers(const QueryDesc *query)
 {
-	Assert(MyProc - ProcGlobal->allProcs < MaxBackends);
-	covered_leaders[MyProc - ProcGlobal->allProcs] =
+	snapshots_of(MyProc)->parallel_query_is_covered =
 		IsolationUsesXactSnapshot() ? transaction_is_covered() : snapshot_is_covered(query->snapshot);
 }
 
@@ -203,7 +264,7 @@ late_barrier_query(QueryDesc *query)
 	bool		can_be_renewed = !IsolationUsesXactSnapshot() && !IsInParallelMode() && snapshot_is_unused(query->snapshot);
 
 	if (snapshot_is_covered(query->snapshot) || lock_yield_ended_wait() ||
-		(IsParallelWorker() && covered_leaders[MyProc->lockGroupLeader - ProcGlobal->allProcs]))
+		(IsParallelWorker() && snapshots_of(MyProc->lockGroupLeader)->parallel_query_is_covered))
 		return;
 	if (!nested_plan_needs_barrier(plan))
 	{

@@ -41,11 +41,21 @@ extern bool statement_wait_for_quorum(ReadExtent extent);
 
 /* ---- transactions with one snapshot ---- */
 
-/* The snapshot is recent enough, or the client has chosen it. */
+/* The snapshot is recent enough. */
 extern void transaction_note_covered(void);
 
 /* Waits and compares, unless that is known already.  Raises 25006 or 40001. */
 extern void transaction_check_snapshot(Snapshot snapshot);
+
+/* ---- exported snapshots ---- */
+
+/*
+ * An imported snapshot shows the moment of its export, if it was current then.  One that was exported
+ * without a quorum, or for stale reads, is compared with the importer's read index like any other.
+ */
+extern void transaction_note_export(void);
+extern bool exported_snapshot_is_stale(const char *identifier); /* ask before the import */
+extern void transaction_note_import(void);	/* of a snapshot that is not stale */
 
 /* ---- inside a statement ---- */
 

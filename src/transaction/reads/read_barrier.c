@@ -8,7 +8,7 @@
  * A transaction with one snapshot (REPEATABLE READ, SERIALIZABLE) waits in its first statement, whatever that reads, since the later ones keep its
  * snapshot.  The snapshot is taken again after the wait (first_snapshot.c).  One that can't be replaced (it comes from a background worker)
  * is compared with what was acknowledged, and refused with 40001 if it is too old.  An imported snapshot and that of a replication
- * slot are used as they are, because the client has asked for that moment.
+ * slot are used as they are while the node has a quorum, because the client has asked for that moment.
  *
  * Whatever could read a replicated table under a snapshot that is already fixed waits first if there
  * is a quorum, and starts without if there is none.  That is a transaction with one snapshot, and a
@@ -40,6 +40,7 @@
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
+#include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/portal.h"
@@ -52,6 +53,7 @@
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
+#include "base/util/pinned_catalog.h"
 #include "base/util/run_sql.h"
 #include "ipc/positions/position.h"
 #include "ipc/proposals/proposal_queue.h"
@@ -262,14 +264,6 @@ utility_barrier(bool owns_snapshot)
 		report_no_linearizable_read();
 	else if (owns_snapshot)
 		renew_call_snapshot();
-}
-
-/* SET TRANSACTION SNAPSHOT */
-static bool
-imports_snapshot(Node *statement)
-{
-	return IsA(statement, VariableSetStmt) && ((VariableSetStmt *) statement)->name != NULL &&
-		strcmp(((VariableSetStmt *) statement)->name, "TRANSACTION SNAPSHOT") == 0;
 }
 
 /*
@@ -561,12 +555,13 @@ run_nested_utility(UtilityCall *call)
 void
 barrier_utility(UtilityCall *call)
 {
-	bool		is_import = imports_snapshot(call->statement->utilityStmt);
 	Node	   *statement = call->statement->utilityStmt;
+	const char *imported = snapshot_named_by(statement);
+	bool		imports_current = imported != NULL && !exported_snapshot_is_stale(imported);
 	bool		may_wait = may_need_barrier();
 
-	/* The deferred triggers that COMMIT fires belong to the statements before it. */
-	if (nesting_level == 0 && has_statement() && !IsA(statement, TransactionStmt))
+	/* That includes COMMIT, whose deferred checks must see what was acknowledged before it was sent. */
+	if (nesting_level == 0 && has_statement())
 		statement_begin();
 	if (staleness_ends_at(call->statement))
 		statement_forget_wait();
@@ -594,11 +589,10 @@ barrier_utility(UtilityCall *call)
 		run_query_in_utility(call);
 	else
 		run_nested_utility(call);
-	if (is_import)
-	{
-		transaction_note_covered();
+	if (imports_current)
+		transaction_note_import();
+	if (imported != NULL)
 		first_snapshot_settle();
-	}
 }
 
 /* The fast path of the protocol (PQfn, large objects) calls a function without a portal and without a statement, under a snapshot of its own. */
@@ -632,14 +626,11 @@ call_may_need_barrier(void)
 	return (nesting_level > 0 || MyBackendType == B_BACKEND) && code_may_need_barrier();
 }
 
-/* An expression that calls the function is being initialized. */
-pg_attribute_hot void
-barrier_note_function(Oid function)
+pg_attribute_hot static void
+wait_before_call(Oid function)
 {
-	uint32		kinds;
+	uint32		kinds = function_call_kinds(function);
 
-	note_fast_path(function);
-	kinds = function_call_kinds(function);
 	if ((kinds & (CALL_SHARES_SNAPSHOT | CALL_RUNS_SQL)) == 0 || !call_may_need_barrier())
 		return;
 	if (IsolationUsesXactSnapshot())
@@ -667,6 +658,16 @@ barrier_note_function(Oid function)
 		built_in_transaction = LOCAL_XID(MyProc);
 		(void) late_barrier_try();
 	}
+}
+
+/* An expression that calls the function is being initialized. */
+pg_attribute_hot void
+barrier_note_function(Oid function)
+{
+	note_fast_path(function);
+	wait_before_call(function);
+	if (function == F_PG_EXPORT_SNAPSHOT)
+		transaction_note_export();
 }
 
 /*

@@ -109,14 +109,15 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 	}
 
 	/*
-	 * A restored backup is in no cluster, so its tables are all there is.  The file is looked at
-	 * because a member that has just started has not published its identity yet.  But a clone that
-	 * is about to join may be in the clients' host lists, and lacks the latest commits.
+	 * A restored backup of the whole server is in no cluster, so its tables are all there is.  But
+	 * a clone that is about to join may be in the clients' host lists, and so is an independent
+	 * server's promoted standby.  Both lack the latest commits.  The file is looked at because a
+	 * member that has just started has not published its identity yet.
 	 */
 	if (QuorumShmem->identity.node_id == 0 && !identity_exists())
 	{
 		*read_index = 0;
-		return !identity_is_awaited();
+		return !identity_is_awaited() && !server_is_detached();
 	}
 	started = monotonic_us();
 	if (is_hopeless(READER_IDLE, 0, 0))
@@ -172,6 +173,12 @@ report_no_linearizable_read(void)
 				 errmsg("this node was removed from the cluster: it cannot serve a linearizable read"),
 				 errhint("Connect to a member. To make this node a standalone server that keeps its rows, "
 						 "call quorum.leave_cluster(). " HINT_LOCAL)));
+	if (server_is_detached())
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("this server is not a member of a cluster: it cannot serve a linearizable read"),
+				 errdetail("Its marked tables lack what the cluster has committed since they were copied."),
+				 errhint(DETACHED_REMEDY " " HINT_LOCAL)));
 	if (reason == REFUSAL_NO_CLUSTER || reason == REFUSAL_STARTING || status.voter_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),

@@ -32,6 +32,11 @@ gate_report_no_writes(void)
 	NodeIdentity identity;
 	Refusal		reason = node_refusal(&status, &identity);
 
+	if (server_is_detached())
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("this node is not a running member of a cluster"),
+				 errhint(DETACHED_REMEDY)));
 	if (reason == REFUSAL_NO_CLUSTER)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),

@@ -6,6 +6,12 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+#include "access/xlog.h"
+
+#include "base/catalog/instance.h"
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/node/identity.h"
 #include "transaction/sessions/refusal.h"
 
@@ -25,6 +31,23 @@ node_refusal(NodeStatus *status, NodeIdentity *identity)
 	if (status->has_quorum)
 		return REFUSAL_NOT_READY;
 	return status->voters_reachable < status->quorum_size ? REFUSAL_MINORITY : REFUSAL_NO_LEADER;
+}
+
+bool
+node_has_quorum(void)
+{
+	NodeStatus	status;
+	NodeIdentity identity;
+
+	return node_refusal(&status, &identity) == REFUSAL_NOT_READY;
+}
+
+/* A physical standby shows what it has replayed, as any hot standby does. */
+bool
+server_is_detached(void)
+{
+	return shmem_node_id() == 0 && IsTransactionState() && in_home_database() && !RecoveryInProgress() &&
+		!identity_exists() && shared_tables_exist() && !database_is_replicated();
 }
 
 int

@@ -27,6 +27,21 @@ typedef enum Refusal
 /* For a request that was refused already.  Also returns the state that it judged by. */
 extern Refusal node_refusal(NodeStatus *status, NodeIdentity *identity);
 
+/* Is this node a running member that applies the log, and has a quorum as far as it knows? */
+extern bool node_has_quorum(void);
+
+/*
+ * Is this an independent server with marked tables, but in no cluster?  A promoted standby or a
+ * restored backup is such a server.  It cannot know what the cluster has committed since.
+ */
+extern bool server_is_detached(void);
+
+#define DETACHED_REMEDY \
+	"If this server replaces a member, remove that one with quorum.remove_node() on another server, " \
+	"and call quorum.join() here with overwrite => true. To keep the tables as local ones, call " \
+	"quorum.leave_cluster(). After pg_upgrade, stop the server and move the directory pg_quorum " \
+	"from the old data directory to the new one."
+
 /* The DETAIL for REFUSAL_MINORITY, within an ereport(). */
 extern int	errdetail_minority(const NodeStatus *status, const NodeIdentity *identity);
 

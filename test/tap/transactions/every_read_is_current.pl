@@ -180,6 +180,8 @@ my @ways = (
 	[ 'a STABLE trigger', 'INSERT INTO stable_triggered VALUES (LATEST) RETURNING n', writes => 1 ],
 	[ 'a STABLE trigger in COPY', q{COPY stable_triggered FROM PROGRAM 'echo LATEST'; SELECT LATEST}, writes => 1 ],
 	[ 'a deferred trigger', 'INSERT INTO deferring VALUES (LATEST) RETURNING n', writes => 1 ],
+	[ 'a deferred trigger at a later COMMIT', 'COMMIT; SELECT LATEST',
+		before => 'BEGIN ISOLATION LEVEL READ COMMITTED; INSERT INTO deferring VALUES (LATEST); TABLE t', writes => 1 ],
 	[ 'CREATE TABLE AS', 'CREATE TEMP TABLE made AS SELECT stable_read(); TABLE made', writes => 1 ],
 	[ 'REFRESH', 'REFRESH MATERIALIZED VIEW stored; TABLE stored', writes => 1 ],
 	[ 'a new column', 'ALTER TABLE made ADD n int DEFAULT stable_read(); TABLE made',
