@@ -294,13 +294,22 @@ static const char parameter_acls_query[] =
 	"  NULL::aclitem[] FROM pg_parameter_acl";
 
 /* Before version 16 a membership does not belong to its grantor, who may have been dropped. */
-static const char memberships_query[] =
-	"SELECT format('REVOKE %I FROM %I %s CASCADE', g.rolname, m.rolname,"
-	"  CASE WHEN current_setting('server_version_num')::int >= 160000"
-	"  THEN format('GRANTED BY %I', pg_get_userbyid(grantor)) END)"
+#define REVOKE_MEMBERSHIPS \
+	"SELECT format('REVOKE %I FROM %I %s CASCADE', g.rolname, m.rolname," \
+	"  CASE WHEN current_setting('server_version_num')::int >= 160000" \
+	"  THEN format('GRANTED BY %I', pg_get_userbyid(grantor)) END)" \
 	" FROM pg_auth_members JOIN pg_authid AS g ON g.oid = roleid JOIN pg_authid AS m ON m.oid = member"
+
+static const char memberships_query[] =
+	REVOKE_MEMBERSHIPS
 	" WHERE roleid NOT IN (TABLE own) AND member NOT IN (TABLE own) AND m.rolname !~ '^pg_'"
 	" AND NOT (g.rolname = 'quorum_peer' AND m.rolname IN (TABLE peer))";
+
+void
+database_properties_revoke_memberships(Oid role)
+{
+	run_result(REVOKE_MEMBERSHIPS, psprintf("WHERE %u IN (roleid, member)", role));
+}
 
 /* No statement removes VALID UNTIL.  For the two passwords, see ddl_keep_own_password(). */
 static const char attributes_query[] =

@@ -41,7 +41,10 @@ extern void database_properties_reset(const List *own_roles);
 /* The same for default privileges, for schemas, and for the objects of PostgreSQL and pg_quorum. */
 extern void database_properties_reset_definitions(const List *own_roles);
 
-/* Applies a script's ALTER DATABASE or ALTER ROLE ... SET that the server could refuse.  False for others. */
+/* Removes the role from its groups, and its members from it. */
+extern void database_properties_revoke_memberships(Oid role);
+
+/* Applies an ALTER DATABASE or ALTER ROLE ... SET that the server could refuse.  False for others. */
 extern bool database_properties_store_setting(Node *statement);
 
 #endif							/* QUORUM_DATABASE_PROPERTIES_H */

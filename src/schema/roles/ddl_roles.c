@@ -23,24 +23,6 @@
 #include "base/util/conninfo.h"
 #include "schema/roles/ddl_roles.h"
 
-bool
-ddl_is_of_roles(Node *statement)
-{
-	switch (nodeTag(statement))
-	{
-		case T_CreateRoleStmt:
-		case T_AlterRoleStmt:
-		case T_AlterRoleSetStmt:
-		case T_DropRoleStmt:
-		case T_GrantRoleStmt:
-			return true;
-		case T_RenameStmt:
-			return ((RenameStmt *) statement)->renameType == OBJECT_ROLE;
-		default:
-			return false;
-	}
-}
-
 /* ---- passwords ---- */
 
 /* NULL if the role has none. */

@@ -11,8 +11,6 @@
 
 #include "schema/common/ddl_statement.h"
 
-extern bool ddl_is_of_roles(Node *statement);
-
 /* On the origin, after CREATE or ALTER ROLE: replaces the password with the stored verifier. */
 extern void ddl_hide_password(DdlStatement *statement);
 

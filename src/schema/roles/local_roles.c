@@ -7,6 +7,11 @@
  * creates all roles of the cluster, and most of those that exist here are the same ones;
  * judge_role() tells them apart.
  *
+ * A committed statement on roles must take effect here, or a role would keep what the cluster has taken
+ * from it.  Nor must local roles and objects stop apply.  So the statement leaves out the roles that
+ * this node lacks, and disables a role that it cannot drop.  During confirmation both are errors
+ * instead, because the origin can still refuse the statement.
+ *
  * Process: apply worker, except for local_roles_describe(), local_roles_leave_out() and
  * local_roles_warn_no_login().
  *
@@ -36,6 +41,7 @@
 #include "schema/roles/database_properties.h"
 #include "schema/roles/ddl_roles.h"
 #include "schema/roles/local_roles.h"
+#include "tables/apply_internal.h"
 #include "tables/rows/large_object_apply.h"
 
 /*
@@ -117,7 +123,74 @@ free_name(const char *name)
 	return true;
 }
 
+/* ---- roles that the cluster has dropped ---- */
+
+static bool
+has_dependents(Oid role)
+{
+	return internal_query_texts("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
+								" AND refobjid = $1 LIMIT 1", OID_PARAMETER(role)) != NIL;
+}
+
+/*
+ * For a role that other databases or local objects need.  Its memberships have been revoked, so it
+ * keeps only those objects and its privileges on them.
+ */
+static void
+disable_role(Oid role)
+{
+	const char *name = GetUserNameFromId(role, false);
+
+	internal_query_run(psprintf("ALTER ROLE %s NOLOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE"
+								" NOREPLICATION NOBYPASSRLS PASSWORD NULL", quote_identifier(name)));
+	object_make_local(AuthIdRelationId, role);
+	ereport(WARNING,
+			(errmsg("could not drop role \"%s\", which the cluster no longer has", name),
+			 errdetail("Objects on this node depend on the role. It is now a local role that "
+					   "cannot log in, and has no memberships."),
+			 errhint("Set quorum.ddl to \"local\", drop or reassign its objects, and drop the role.")));
+}
+
+/* Removes the roles that cannot be dropped here from the statement.  Returns false if none is left. */
+static bool
+adapt_drop(DropRoleStmt *statement)
+{
+	ListCell   *cell;
+
+	/* Memberships go first, because from PostgreSQL 16 on they depend on their grantor. */
+	foreach(cell, statement->roles)
+	{
+		const char *name = lfirst_node(RoleSpec, cell)->rolename;
+		Oid			role = get_role_oid(name, false);
+
+		/* The origin cannot have dropped its own bootstrap superuser. */
+		if (role == BOOTSTRAP_SUPERUSERID)
+		{
+			warn_unchanged(name);
+			statement->roles = foreach_delete_current(statement->roles, cell);
+		}
+		else
+			database_properties_revoke_memberships(role);
+	}
+	foreach(cell, statement->roles)
+	{
+		Oid			role = get_rolespec_oid(lfirst_node(RoleSpec, cell), false);
+
+		if (!has_dependents(role))
+			continue;
+		disable_role(role);
+		statement->roles = foreach_delete_current(statement->roles, cell);
+	}
+	return statement->roles != NIL;
+}
+
 /* ---- statements in the log ---- */
+
+static bool
+is_left_out(const char *name)
+{
+	return !apply_is_tentative && name != NULL && !OidIsValid(get_role_oid(name, true));
+}
 
 /*
  * A statement that lacks privileges here is run again by a superuser, because its origin has
@@ -130,6 +203,8 @@ may_change(const char *name, const DdlRecord *record)
 	Oid			role = name != NULL ? get_role_oid(name, true) : InvalidOid;
 	Oid			user = get_role_oid(record->role, true);
 
+	if (is_left_out(name))
+		return false;
 	if (record->role_is_superuser || !OidIsValid(role))
 		return true;
 	if (!superuser_arg(role) && !(has_rolreplication(role) && ddl_is_login_of_peers(name)))
@@ -159,22 +234,49 @@ keep_changeable(List **roles, const DdlRecord *record)
 	return *roles != NIL;
 }
 
+/* IN ROLE, ROLE and ADMIN of CREATE ROLE; the members in ALTER GROUP. */
+static void
+adapt_options(const List *options, const DdlRecord *record)
+{
+	ListCell   *cell;
+	ListCell   *role;
+
+	foreach(cell, options)
+	{
+		DefElem    *option = lfirst_node(DefElem, cell);
+		List	   *roles = (List *) option->arg;
+
+		if (roles == NIL || !IsA(roles, List))
+			continue;
+		if (strcmp(option->defname, "addroleto") == 0)
+			(void) keep_changeable(&roles, record);
+		foreach(role, roles)
+			if (is_left_out(name_in(lfirst(role))))
+				roles = foreach_delete_current(roles, role);
+		option->arg = (Node *) roles;
+	}
+}
+
 static bool
 adapt_create(CreateRoleStmt *statement, const DdlRecord *record)
 {
-	ListCell   *cell;
-
-	foreach(cell, statement->options)
-	{
-		DefElem    *option = lfirst_node(DefElem, cell);
-		List	   *groups = (List *) option->arg;
-
-		if (strcmp(option->defname, "addroleto") != 0)
-			continue;
-		(void) keep_changeable(&groups, record);
-		option->arg = (Node *) groups;
-	}
+	adapt_options(statement->options, record);
 	return free_name(statement->role);
+}
+
+static bool
+adapt_alter(AlterRoleStmt *statement, const DdlRecord *record)
+{
+	adapt_options(statement->options, record);
+	return may_change(statement->role->rolename, record);
+}
+
+static bool
+adapt_setting(AlterRoleSetStmt *statement, const DdlRecord *record)
+{
+	if (statement->role != NULL && !may_change(statement->role->rolename, record))
+		return false;
+	return apply_is_tentative || !database_properties_store_setting((Node *) statement);
 }
 
 static bool
@@ -182,11 +284,12 @@ adapt_rename(const RenameStmt *statement, const DdlRecord *record)
 {
 	if (statement->renameType != OBJECT_ROLE)
 		return true;
-	if (!may_change(statement->subname, record))
-		return false;
+	if (!is_left_out(statement->subname))
+		return may_change(statement->subname, record) && free_name(statement->newname);
 
 	/* Even if the old name is missing here, later statements will mean the renamed role. */
-	return free_name(statement->newname);
+	(void) free_name(statement->newname);
+	return false;
 }
 
 void
@@ -200,12 +303,12 @@ local_roles_adapt_statement(DdlStatement *statement)
 	else if (IsA(node, RenameStmt))
 		statement->stop = !adapt_rename((RenameStmt *) node, record);
 	else if (IsA(node, AlterRoleStmt))
-		statement->stop = !may_change(((AlterRoleStmt *) node)->role->rolename, record);
+		statement->stop = !adapt_alter((AlterRoleStmt *) node, record);
 	else if (IsA(node, AlterRoleSetStmt))
-		statement->stop = ((AlterRoleSetStmt *) node)->role != NULL &&
-			!may_change(((AlterRoleSetStmt *) node)->role->rolename, record);
+		statement->stop = !adapt_setting((AlterRoleSetStmt *) node, record);
 	else if (IsA(node, DropRoleStmt))
-		statement->stop = !keep_changeable(&((DropRoleStmt *) node)->roles, record);
+		statement->stop = !keep_changeable(&((DropRoleStmt *) node)->roles, record) ||
+			(!apply_is_tentative && !adapt_drop((DropRoleStmt *) node));
 	else if (IsA(node, GrantRoleStmt))
 		statement->stop = !keep_changeable(&((GrantRoleStmt *) node)->granted_roles, record);
 	else if (IsA(node, DropOwnedStmt))
@@ -677,7 +780,6 @@ local_roles_may_differ(void)
 	return roles;
 }
 
-/* A role that other databases or local objects need cannot be dropped, but it must not log in. */
 void
 local_roles_drop_obsolete(void *script)
 {
@@ -699,19 +801,13 @@ local_roles_drop_obsolete(void *script)
 								 " AND dbid = " THIS_DATABASE " AND refobjid = $1 LIMIT 1",
 								 OID_PARAMETER(role)) != NIL)
 			large_object_unlink_all();
-		if (internal_query_texts("SELECT 1 FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass"
-								 " AND refobjid = $1 LIMIT 1", OID_PARAMETER(role)) == NIL)
+		database_properties_revoke_memberships(role);
+		if (has_dependents(role))
 		{
-			internal_query_run(psprintf("DROP ROLE %s", name));
-			ereport(LOG, (errmsg("resync dropped role %s, which the cluster no longer has", name)));
+			disable_role(role);
 			continue;
 		}
-		internal_query_run(psprintf("ALTER ROLE %s NOLOGIN", name));
-		object_make_local(AuthIdRelationId, role);
-		ereport(WARNING,
-				(errmsg("resync could not drop role %s, which the cluster no longer has", name),
-				 errdetail("Objects on this node depend on the role. It is now a local role "
-						   "that cannot log in."),
-				 errhint("Drop or reassign its objects, and drop the role.")));
+		internal_query_run(psprintf("DROP ROLE %s", name));
+		ereport(LOG, (errmsg("resync dropped role %s, which the cluster no longer has", name)));
 	}
 }

@@ -18,7 +18,8 @@
 
 /*
  * Apply worker, after ddl_adapt.c: frees the name that the statement needs, and removes from it the
- * roles that its user must not change here.  Stops it if nothing is left to run.
+ * roles that its user must not change here, that are missing, or that can only be disabled.  Stops it
+ * if nothing is left to run.
  */
 extern void local_roles_adapt_statement(DdlStatement *statement);
 

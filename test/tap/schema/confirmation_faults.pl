@@ -119,7 +119,7 @@ foreach my $way ('streaming apply', 'a dry run')
 	is($migration->outcome . ' ' . on_each(q{SELECT to_regclass('built')}), '00000 built built built', 'and the DDL still commits');
 }
 
-# ---- errors that ordinary apply skips
+# ---- errors that ordinary apply works around
 $writer->sql('CREATE ROLE needed');
 $other->sql('CREATE TABLE kept (); ALTER TABLE kept OWNER TO needed', dbname => 'template1');
 like($writer->query('DROP ROLE needed')->{stderr}, qr/2BP01: node "${\ $other->name}" cannot apply/, 'a role statement that fails on a replica');

@@ -59,6 +59,48 @@ is($n2->sql(q{SELECT pg_has_role('rescue', 'admin', 'MEMBER'), pg_has_role('help
 is($n2->sql(q{SELECT nspowner::regrole FROM pg_namespace WHERE nspname IN ('one', 'two')}),
 	"quorum_nobody\nquorum_nobody", 'and that superuser gets no objects of its namesake');
 
+# ---- statements that no replica has confirmed, as when one is down
+$n1->sql(q{CREATE ROLE staff; CREATE ROLE assistant LOGIN; CREATE ROLE idle;
+	CREATE ROLE leaver LOGIN CREATEROLE PASSWORD 'Secret1' IN ROLE staff ROLE assistant;
+	CREATE TABLE customer (id int); GRANT SELECT ON customer TO staff});
+$cluster->wait_applied;
+locally($n2, 'GRANT CREATE ON DATABASE template1 TO leaver');
+$n1->sql('SET quorum.confirm_ddl = off; DROP ROLE leaver, idle');
+$cluster->wait_applied;
+is($n2->sql(q{SELECT rolname, rolcanlogin, rolcreaterole, rolpassword IS NULL FROM pg_authid
+		WHERE rolname IN ('leaver', 'idle')}),
+	'leaver|f|f|t', 'a dropped role that local objects need loses its login and its attributes');
+is($n2->sql(q{SELECT has_table_privilege('leaver', 'customer', 'SELECT'), pg_has_role('assistant', 'leaver', 'MEMBER')}),
+	'f|f', 'and its memberships, in both directions');
+$n1->sql('CREATE ROLE leaver');
+$cluster->wait_applied;
+is($n2->sql(q{SELECT has_database_privilege('leaver', 'template1', 'CREATE')}), 'f',
+	'a new role of that name does not inherit from it');
+locally($n2, 'DROP OWNED BY leaver_local; DROP ROLE leaver_local');
+$n1->sql('DROP TABLE customer');
+
+locally($n1, 'CREATE ROLE absent');
+$n1->sql(q{SET quorum.confirm_ddl = off; CREATE ROLE hired IN ROLE absent, staff; CREATE ROLE crew ROLE absent, hired;
+	REVOKE absent, staff FROM hired; GRANT absent, staff TO assistant; ALTER GROUP staff ADD USER absent, leaver;
+	ALTER ROLE absent SET work_mem = '2MB'; ALTER ROLE absent RENAME TO away; DROP ROLE away;
+	ALTER ROLE hired SET role = crew});
+$n1->sql(q{SET quorum.confirm_ddl = off;
+	BEGIN ISOLATION LEVEL SERIALIZABLE; ALTER ROLE hired SET transaction_isolation = 'serializable'; COMMIT});
+$cluster->wait_applied;
+is($n2->sql(q{SELECT roleid::regrole || ' ' || member::regrole FROM pg_auth_members
+		WHERE roleid::regrole::text IN ('staff', 'crew') ORDER BY 1}),
+	"crew hired\nstaff assistant\nstaff leaver", 'a role that the replica lacks does not keep a statement from changing the others');
+is($n2->sql(q{SELECT rolconfig FROM pg_roles WHERE rolname = 'hired'}), '{role=crew,transaction_isolation=serializable}',
+	'settings arrive that the apply worker could not use itself');
+
+locally($n2, 'CREATE ROLE bridge IN ROLE staff ROLE crew');
+$n1->sql('SET quorum.confirm_ddl = off; GRANT crew TO staff');
+QuorumCluster::wait_until('apply to stop', sub { $n2->status('last_error') });
+like($n2->status('last_error'), qr/is a member of role/, 'any other failure stops apply');
+locally($n2, 'DROP ROLE bridge; SELECT pg_reload_conf()');
+$cluster->wait_applied;
+is($n2->sql(q{SELECT pg_has_role('staff', 'crew', 'MEMBER')}), 't', 'until its cause is gone');
+
 # ---- secrets
 locally($n1, 'CREATE ROLE someone');
 like($n1->query(q{ALTER ROLE someone PASSWORD 'Secret4'})->{stderr}, qr/42704: node "n2" cannot apply/,
@@ -72,7 +114,7 @@ SQL
 $cluster->wait_applied;
 is($n2->sql(q{SELECT umoptions FROM pg_user_mappings WHERE usename = 'hr'}),
 	'{user=hr,password=Secret6}', 'options of a user mapping are replicated');
-like(slurp_file($n2->logfile), qr/role "someone" does not exist/, 'a failed statement is logged');
+like(slurp_file($n2->logfile), qr/role "someone" does not exist/, 'a failed confirmation is logged');
 
 # A validator that fails on the replica alone, and quotes the options.
 locally($n2, 'CREATE ROLE picky');
