@@ -247,8 +247,8 @@ members_propose_config(const MemberConfig *config, uint64 sequence)
 	paxos_status(worker.core, worker_now_ms(), &status);
 	if (status.config.slot != worker.config_slot)
 		return false;
-	if (complete.log_format >= LOG_FORMAT_INTERLEAVING)
-		member_config_assign_places(&complete);
+	complete.log_format = Max(complete.log_format, LOG_FORMAT_OLDEST_WRITTEN);
+	member_config_assign_places(&complete);
 	holding_drop_finished(&complete, &status);
 	initStringInfo(&bytes);
 	member_config_encode(&complete, &bytes);
@@ -288,8 +288,7 @@ add_member(MemberConfig *config, const MemberChange *change)
 
 	if (predecessor != NULL && !predecessor->is_voter)
 		(void) remove_member(config, change->node_id);
-	if (config->member_count >= QUORUM_MAX_MEMBERS || change->log_format < config->log_format ||
-		(change->is_witness && config->log_format < LOG_FORMAT_WITNESS))
+	if (config->member_count >= QUORUM_MAX_MEMBERS || change->log_format < config->log_format)
 		return false;
 	for (int i = 0; i < config->member_count; i++)
 		if (strcmp(config->members[i].node_name, change->node_name) == 0)
@@ -344,7 +343,7 @@ set_voters(MemberConfig *config, const MemberChange *change)
 	}
 	for (int i = 0; i < config->member_count; i++)
 		has_data_voter |= config->members[i].is_voter && !config->members[i].is_witness;
-	return changed > 0 && has_data_voter && config->log_format >= LOG_FORMAT_VOTERS;
+	return changed > 0 && has_data_voter;
 }
 
 static bool
@@ -358,7 +357,7 @@ change_config(MemberConfig *config, const MemberChange *change)
 			return remove_member(config, change->node_id);
 		case MEMBER_SET_WRITES:
 			config->writes = change->writes;
-			return config->log_format >= LOG_FORMAT_ONE_WRITER;
+			return true;
 		case MEMBER_SET_VOTERS:
 			return set_voters(config, change);
 		case MEMBER_HOLD_LOG:
@@ -435,7 +434,7 @@ newest_log_format_of(uint32 node_id)
 	return version == 0 ? 0 : TRANSPORT_LOG_FORMAT(version);
 }
 
-/* That all members understand; 0: some of them can't be asked now. */
+/* The newest format that all members are known to understand. */
 static int
 common_log_format(void)
 {
@@ -443,7 +442,9 @@ common_log_format(void)
 
 	for (int i = 0; i < worker.config.member_count; i++)
 		common = Min(common, newest_log_format_of(worker.config.members[i].node_id));
-	return common;
+
+	/* An absent member need not be asked for this one: it gets no link with an older library. */
+	return Max(common, LOG_FORMAT_OLDEST_WRITTEN);
 }
 
 /*
@@ -467,6 +468,8 @@ members_raise_log_format(const PaxosStatus *status)
 bool
 members_accept_proposals(const PaxosStatus *status)
 {
+	if (worker.config.log_format < LOG_FORMAT_OLDEST_WRITTEN)
+		return false;
 	if (!status->quorum_is_fresh || !turn_is_initialised() || turn_is_suspended() ||
 		pg_atomic_read_u64(&QuorumShmem->snapshot_needed) != 0 || pg_atomic_read_u32(&QuorumShmem->apply_failed) != 0 ||
 		pg_atomic_read_u32(&QuorumShmem->removed) != 0)

@@ -1,5 +1,5 @@
 # The common consumers of cluster slots miss no change, side by side on one cluster of clones that release
-# 1.2's quorumctl has made: through the rolling upgrade, in which they move between nodes of both releases,
+# 1.5's quorumctl has made: through the rolling upgrade, in which they move between nodes of both releases,
 # and then through failovers (FAILOVERS=n) and crashes of their own.  test/run/check-consumers builds them.
 #
 # Each row has a key such as <17,2>.  A consumer appends the keys that it receives to a file, in batches,
@@ -18,12 +18,12 @@ use SteadyWrites;
 use Test::More;
 
 my $TIMEOUT = $PostgreSQL::Test::Utils::timeout_default;
-my $released = OlderBuild->released('1.2');
+my $released = OlderBuild->released('1.5');
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $page = Manual->new('docs/LOGICAL-REPLICATION.md', 'debezium');
 my @nodes = my ($n1, $n2, $n3) = map { Machine->new($_) } qw(n1 n2 n3);
 
-# ---- a cluster of release 1.2
+# ---- a cluster of release 1.5
 
 my $old_programs = $released->installation . ":$ENV{PATH}";
 append_to_file($Machine::password_file, "secret\n");
@@ -43,7 +43,7 @@ CONF
 	$n1->sql(q{ALTER SYSTEM SET output_plugin_libraries = pgoutput, wal2json})
 	  if $n1->sql(q{SELECT current_setting('output_plugin_libraries', true) IS NOT NULL}) eq 't';
 	$n1->ctl_is([ 'init', $n1->as_node, '-d', 'app', '--peers', $n2->address . ',' . $n3->address, '--tls', $Machine::tls, '--restart' ],
-		0, qr/./, "release 1.2's quorumctl creates a cluster");
+		0, qr/./, "release 1.5's quorumctl creates a cluster");
 	$_->ctl_is([ $_->join_through($n1), '--bindir', $released->installation ], 0, qr/clone/, 'and clones ' . $_->name)
 	  foreach $n2, $n3;
 }
@@ -59,7 +59,7 @@ sub wait_for
 }
 
 my $VERSIONS = q{SELECT log_format, extversion FROM quorum.status, pg_extension WHERE extname = 'pg_quorum'};
-is(join(' ', map { $_->sql($VERSIONS) } @nodes), '4|1.2 4|1.2 4|1.2', 'all nodes run release 1.2');
+is(join(' ', map { $_->sql($VERSIONS) } @nodes), '7|1.5 7|1.5 7|1.5', 'all nodes run release 1.5');
 
 # Some transactions are long, and some have a row that is longer than the range of an entry.
 my $TABLE = 'CREATE TABLE event (key text PRIMARY KEY, payload text); ALTER TABLE event ALTER payload SET STORAGE EXTERNAL';
@@ -222,7 +222,7 @@ sub upgrade
 	$node->run_or_die(qw(pg_ctl -s -w -t 180 -m fast stop -D), $node->{data});
 	progress('while ' . $node->name . ' is upgraded');
 	start_node($node);
-	$node->sql('SHOW quorum.newest_log_format') > 4 or die $node->name . " still runs release 1.2\n";
+	$node->sql('SHOW quorum.newest_log_format') > 7 or die $node->name . " still runs release 1.5\n";
 	return;
 }
 
@@ -233,20 +233,16 @@ sub serves { my ($node, $slot) = @_; return wait_for($node, "SELECT active FROM 
 wait_for($n1, q{SELECT count(*) FROM quorum.slots WHERE kind = 'cluster' AND can_serve}, 3 * (keys(%consumers) + 1));
 start_consumer($_) foreach values %consumers;
 $writes = SteadyWrites->start(nodes => \@nodes, statement => 'SELECT emit({id})', pause => 0.1);
-progress('in release 1.2');
+progress('in release 1.5');
 
-# Release 1.2 makes these skip changes: the Go consumers when they resume on it, the other when it crashes.
-my @unharmed = grep { !/^go|changes_only/ } sort keys %consumers;
 $consumers{go}{stays_down} = 1;
 kill_consumer($consumers{go_paused});
 
 upgrade($n1);
-crash(@unharmed);
+crash(grep { !/^go/ } sort keys %consumers);
 progress('on a node of this release');
 failover($n1);
 serves($n2, 'wal2json_2');
-is($n1->sql(q{SELECT log_format, bool_and(confirmed_flush_lsn < '40100000/0') FROM quorum.status, pg_replication_slots GROUP BY 1}),
-	'4|t', 'positions are those of release 1.2 while it has a member');
 upgrade($n2);
 upgrade($n3);
 wait_for($_, 'SELECT log_format FROM quorum.status', 8) foreach @nodes;

@@ -5,7 +5,7 @@ OlderBuild - other builds of the extension than the one that is tested, and inst
 
 =head1 SYNOPSIS
 
-  my $released = OlderBuild->released('1.0');    # or '1.1' to '1.4'; skips the test where there is none
+  my $released = OlderBuild->released('1.5');    # or '1.0' to '1.4'; skips the test where there is none
   my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension);
   $released->install($_) foreach $cluster->nodes;    # stops the node, and starts it with that build
   $released->remove($node);                          # and with the one that is tested again
@@ -49,6 +49,8 @@ sub new
 	return bless { folder => _build(%options) }, $class;
 }
 
+sub version { my ($self) = @_; return $self->{version}; }
+
 sub extension { my ($self) = @_; return "VERSION '$self->{version}'"; }
 
 # From release 1.2 on.
@@ -83,6 +85,15 @@ sub make_leader
 		},
 		120,
 		sub { $result->{stderr} });
+	return;
+}
+
+# OlderBuild::wait_for_update($node): until a node that has started with an outdated extension has updated it.
+sub wait_for_update
+{
+	my ($node) = @_;
+	my $query = q{SELECT extversion >= '1.5' FROM pg_extension WHERE extname = 'pg_quorum'};
+	QuorumCluster::wait_until($node->name . ' to update its extension', sub { $node->sql($query) eq 't' });
 	return;
 }
 

@@ -27,6 +27,7 @@
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
 #include "api/marked_tables/table_check.h"
+#include "base/catalog/extension_version.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/former_member.h"
@@ -40,18 +41,6 @@
 #include "transaction/remote/same_values.h"
 
 /* ---- the extension ---- */
-
-/* Compares numerically, so that 1.10 is greater than 1.9. */
-static int
-compare_versions(const char *one, const char *other)
-{
-	int			major[2] = {0, 0};
-	int			minor[2] = {0, 0};
-
-	(void) sscanf(one, "%d.%d", &major[0], &minor[0]);
-	(void) sscanf(other, "%d.%d", &major[1], &minor[1]);
-	return major[0] != major[1] ? major[0] - major[1] : minor[0] - minor[1];
-}
 
 /*
  * Any member may write to the extension tables that the cluster has by now, so a new node must not

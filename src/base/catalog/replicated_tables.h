@@ -54,6 +54,9 @@ extern bool shared_tables_exist(void);
 extern bool relation_is_marked_or_suspended(Oid relid);
 extern bool replicated_or_suspended_tables_exist(void);
 
+/* Is the extension outdated (extension_version.h)?  Cheap enough for each query. */
+extern bool replicated_tables_await_update(void);
+
 /* Suspended tables that lack commits, because this node has learned of the suspension in a resync. */
 extern bool stale_tables_exist(void);
 extern bool relation_is_stale(Oid relid);

@@ -31,11 +31,23 @@ report_node_not_started(void)
 			 errhint("Try again in a moment; if it persists, see last_error in quorum.status and the server log.")));
 }
 
+bool
+node_has_started(void)
+{
+	return log_format_in_force() != 0;
+}
+
+void
+require_started_node(void)
+{
+	if (!node_has_started())
+		report_node_not_started();
+}
+
 void
 require_log_format(int format, const char *lack)
 {
-	if (log_format_in_force() == 0)
-		report_node_not_started();
+	require_started_node();
 	if (log_format_in_force() < format)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

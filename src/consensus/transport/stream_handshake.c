@@ -15,6 +15,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 
+#include "base/catalog/extension_version.h"
 #include "base/node/acceptor_mark.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
@@ -267,7 +268,13 @@ handshake_check(const StreamHandshake *said)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pg_quorum is not loaded"),
 				 errhint("Add pg_quorum to shared_preload_libraries and restart the server.")));
-	if (said->protocol_version < TRANSPORT_OLDEST_VERSION || said->protocol_version > TRANSPORT_NEWEST_VERSION)
+	if (said->protocol_version < TRANSPORT_OLDEST_VERSION)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION),
+				 errmsg("node \"%s\" runs a release of pg_quorum before %s", said->from_node_name, PREVIOUS_RELEASE),
+				 errdetail("This node links only with release %s or later.", PREVIOUS_RELEASE),
+				 errhint("Stop that node, install the release that this node runs, and start it again.")));
+	if (said->protocol_version > TRANSPORT_NEWEST_VERSION)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
 				 errmsg("node \"%s\" offers version %d of the peer protocol, this node speaks versions %d to %d",

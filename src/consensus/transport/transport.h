@@ -23,11 +23,10 @@
 #include "storage/latch.h"
 
 /*
- * Versions of the handshake.  Who speaks version 5 understands frames of version 6 (core/message.h) and log format 3 (base/node/log_format.h), who speaks version 4 only
- * frames of version 5 and log format 2.  Versions 6 to 10 announce log formats 4 to 8, and those from 9 on frames of version 7.
+ * Versions of the handshake.  Versions 9 and 10 announce log formats 7 and 8 (base/node/log_format.h).
  * Whoever connects offers the newest that it knows, and the next older one if that is refused with 08P01; whoever is connected to takes each that it knows.
  */
-#define TRANSPORT_OLDEST_VERSION 4	/* of the release, extension 1.0 */
+#define TRANSPORT_OLDEST_VERSION 9	/* release 1.5 */
 #ifndef TRANSPORT_NEWEST_VERSION	/* a test builds one that knows more */
 #define TRANSPORT_NEWEST_VERSION 10
 #endif

@@ -88,6 +88,7 @@
 #include "replica/resync/snapshot.h"
 #include "replica/resync/snapshot_donor.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/databases/database_extension.h"
 #include "schema/marked_tables/suspension.h"
 #include "tables/apply_internal.h"
 #include "tables/indexes/index_builder.h"
@@ -664,6 +665,34 @@ extension_exists(void)
 	return exists;
 }
 
+/*
+ * Before anything is applied, and before the node votes.  The tagged databases follow in
+ * survey_databases().  The script for 1.2 finds no write mode and no lineage yet; the workers record both later.
+ */
+static void
+update_outdated_extension(void)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(state.loop_context);
+	ErrorData  *error;
+
+	while ((error = worker_try(database_extension_update_outdated, 0)) != NULL)
+	{
+		if (state.retry_delay_ms == 0)
+			ereport(LOG,
+					(errmsg("could not update extension \"pg_quorum\": %s", error->message),
+					 errdetail("This node takes no part in the consensus until a retry succeeds.")));
+		show_error(describe_error("could not update extension \"pg_quorum\": ", error));
+		schedule_retry();
+		while (wait_until(state.retry_at, RETRY_LONGEST_MS, WAIT_APPLY_MAIN))
+			handle_signals();
+		MemoryContextReset(state.loop_context);
+	}
+	if (state.retry_delay_ms > 0)
+		show_error(NULL);
+	state.retry_delay_ms = 0;
+	MemoryContextSwitchTo(old_context);
+}
+
 /* A physical copy that has not joined yet must refuse role changes from other databases too. */
 static void
 note_database_state(void)
@@ -859,6 +888,7 @@ quorum_apply_worker_main(Datum argument)
 	snapshot_reset();
 	resync_init();
 	xid_floor_load();
+	update_outdated_extension();
 	slots_start_worker();
 
 	lock_checks_start();		/* as in go_on() */

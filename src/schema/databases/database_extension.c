@@ -9,10 +9,13 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "commands/dbcommands.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "utils/lsyscache.h"
 
+#include "base/catalog/extension_version.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -93,6 +96,30 @@ database_extension_install(void)
 	if (!is_done && OidIsValid(workers_default_database))
 		run_if(needs_installation, install);
 	is_done = true;
+}
+
+static bool
+is_outdated(void)
+{
+	return extension_age() == EXTENSION_OUTDATED;
+}
+
+static void
+update(void *unused)
+{
+	ereport(LOG,
+			(errmsg("updating extension \"pg_quorum\" in database \"%s\"", get_database_name(MyDatabaseId)),
+			 errdetail("The library needs version %s or later.", PREVIOUS_RELEASE)));
+
+	/* No further: the step to this release is the administrator's, as in a rolling upgrade. */
+	internal_query_run("SET LOCAL client_min_messages = warning;"
+					   " ALTER EXTENSION pg_quorum UPDATE TO '" PREVIOUS_RELEASE "'");
+}
+
+void
+database_extension_update_outdated(void)
+{
+	run_if(is_outdated, update);
 }
 
 static bool

@@ -1,6 +1,6 @@
 /*
  * database_extension.h
- *	  Installs, updates and removes pg_quorum in a database other than quorum.database.
+ *	  Installs, updates and removes pg_quorum, mostly in a database other than quorum.database.
  *
  * Each node does that by itself, outside the log.  Process: a worker that is connected to the
  * database, outside a transaction.
@@ -16,6 +16,9 @@
  * entry.  Only the first successful call of a process costs anything.
  */
 extern void database_extension_install(void);
+
+/* In any replicated database, when the node starts: updates an extension that the library does not serve. */
+extern void database_extension_update_outdated(void);
 
 /*
  * In a local database that is about to get a tag.  Our objects are found by name, so a database that

@@ -1,7 +1,8 @@
 /*
  * quarantine.c
  *	  Refuses statements that use a table whose copy on this node is known to differ from that of a majority (base/catalog/table_health.h).
- *	  The same goes for all replicated tables while the initial sync is unfinished (base/catalog/unfinished_copy.h).
+ *	  The same goes for all replicated tables while the initial sync is unfinished (base/catalog/unfinished_copy.h),
+ *	  and until an outdated extension has been updated (base/catalog/extension_version.h).
  *	  Stale suspended tables are a prefix of the log, so only linearizable reads of those are refused.
  *
  * Process: client backend, parallel workers, any other that runs queries; not the apply worker.  Whatever the read consistency:
@@ -17,6 +18,7 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "commands/extension.h"
 #include "executor/executor.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
@@ -24,6 +26,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/extension_version.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/unfinished_copy.h"
@@ -44,7 +47,8 @@ static bool
 may_be_quarantined(void)
 {
 	return !am_apply_worker && IsTransactionState() && in_quorum_database() &&
-		(replicated_tables_quarantined() || stale_tables_exist() || copy_is_unfinished_for_snapshot());
+		(replicated_tables_quarantined() || stale_tables_exist() || copy_is_unfinished_for_snapshot() ||
+		 replicated_tables_await_update());
 }
 
 /* A table of a replicated schema exists before it is registered. */
@@ -73,6 +77,8 @@ refuse_if_quarantined(Oid relid)
 	const ReplicatedTable *table;
 	char	   *name;
 
+	if (replicated_tables_await_update() && !creating_extension && replicated_table_by_relid(relid) != NULL)
+		refuse_outdated_extension();
 	refuse_if_half_copied(relid);
 
 	/* The upgrade needs the table, and so does the comparison before the resumption. */

@@ -18,6 +18,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
+#include "base/catalog/extension_version.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
@@ -71,6 +72,7 @@ refuse_if_member(void)
 	shmem_get_identity(&identity);
 	if (identity.node_id == 0 && !identity_exists())
 	{
+		refuse_outdated_extension();
 		refuse_unfinished_copy();	/* a backup of a member that was still joining */
 		return;
 	}

@@ -1,10 +1,9 @@
 # Tier: long; starts early
-# A leader that cannot commit hands over, whatever the cause, also beside a witness or an older release.
+# A leader that cannot commit hands over, whatever the cause, also beside a witness.
 # The probes of an idle leader leave no trace.
 use strict;
 use warnings;
 
-use OlderBuild;
 use PostgreSQL::Test::Utils;
 use PowerLoss;
 use QuorumCluster;
@@ -13,7 +12,6 @@ use Test::More;
 use Time::HiRes qw(time);
 use WaitingSession;
 
-my $released = OlderBuild->released('1.3');
 my $CONF = "quorum.election_timeout = '3s'\nautovacuum = off\nquorum.check_interval = 0\n";
 my $cluster;
 StallingDisk::enable();
@@ -157,7 +155,7 @@ hands_over('a change of members prevents a switchover', 'journal', sub {
 }
 $cluster->cleanup;
 
-# ---- a witness, and then older releases
+# ---- a witness
 $cluster = QuorumCluster->new(nodes => [ 'a', 'b' ], setup => 'tables', writes => 'leader', conf => $CONF);
 my $witness = $cluster->add_instance('w', conf => $CONF);
 $witness->sql(sprintf(q{SELECT quorum.join_as_witness('w', '%s', via => '%s')},
@@ -165,20 +163,6 @@ $witness->sql(sprintf(q{SELECT quorum.join_as_witness('w', '%s', via => '%s')},
 QuorumCluster::wait_until('the witness to vote', sub { $cluster->wait_for_leader->status('voters') == 3 });
 create_table();
 hands_over('beside a witness', 'journal', \&stalled_commit);
-$cluster->cleanup;
-
-$cluster = QuorumCluster->new(nodes => [ 'new', 'old1', 'old2' ], form => 0, setup => 'tables', writes => 'leader',
-	extension => $released->extension, conf => $CONF);
-my $new = $cluster->node('new');
-$released->install($_) foreach $cluster->nodes;
-$cluster->form;
-create_table();
-$released->remove($new);
-OlderBuild::make_leader($cluster, $new);
-QuorumCluster::wait_until('the writer', sub { $new->sql('SELECT quorum.is_writer()') eq 't' });
-hands_over('beside release 1.3', 'journal', \&stalled_commit);
-OlderBuild::make_leader($cluster, $new);
-hands_over('an idle WAL beside release 1.3', 'WAL', stalled_disk('wal'));
 $cluster->cleanup;
 
 done_testing();

@@ -1,6 +1,6 @@
 # Tier: soak
 # The slots worker through the life of a node: crashes, lost slots, too few slots, the setting turned off,
-# joins and removals, and an extension that is still at version 1.1.
+# joins and removals.
 use strict;
 use warnings;
 use FindBin;
@@ -15,7 +15,7 @@ use Test::More;
 ClusterSlots::skip_all_if_unsupported();
 
 my $conf = $ClusterSlots::conf . "quorum.election_timeout = '2s'\n";
-my $cluster = QuorumCluster->new(nodes => 3, conf => $conf, extension => q{VERSION '1.1'});
+my $cluster = QuorumCluster->new(nodes => 3, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 my ($second, $third) = $cluster->followers;
 $leader->sql(q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t')});
@@ -49,19 +49,9 @@ sub restart_with
 	return;
 }
 
-# ---- extension 1.1
-
-like($leader->query(q{SELECT pg_create_logical_replication_slot('feed', 'test_decoding')}, timeout => 120)->{stderr},
-	qr/55000.*updated to version 1\.2/s, 'a cluster slot needs extension 1.2');
-is($leader->sql(slot_names()), '', 'and no WAL is retained before');
-
-# The leader comes last: it then creates the slots' tables on the others, which can deadlock with their update.
-$_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $second, $leader;
 create_slot($leader, 'feed');
 change_setting('quorum.slot_sync_interval', '200ms', members());
-wait_for_result($third, 'SELECT slot_name FROM quorum.slot', 'feed');
-$third->sql('ALTER EXTENSION pg_quorum UPDATE');
-check_serves_again($third, 'although the tables came before its update');
+check_serves_again($third, 'after the creation of the slot');
 
 # ---- crashes
 

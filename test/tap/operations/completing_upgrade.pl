@@ -1,6 +1,6 @@
+# Tier: upgrade
 # Release 1.1 leaves large objects and the rows of extensions on the node that wrote them.  After the
 # upgrade such changes draw a warning, until replicate_database() is called again and sends them.
-# test/tap/operations/upgrade_whole_database.pl does the same with real extensions, under load and with joins.
 use strict;
 use warnings;
 use FindBin;
@@ -50,11 +50,12 @@ $n3->sql(q{SELECT lo_from_bytea(102, 'lost')});
 
 # ---- the upgrade changes nothing by itself
 
+$_->stop foreach $cluster->nodes;
 $released->remove($_) foreach $cluster->nodes;
-wait_for_all(7);
-like(complete()->{stderr}, qr/55000: the database is already replicated.*ALTER EXTENSION/s,
-	'the extension has to be updated first');
-$_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $n1, $n2;
+wait_for_all(8);
+OlderBuild::wait_for_update($_) foreach $cluster->nodes;
+$_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $cluster->nodes;
+$cluster->wait_for_leader;
 my $result = $n1->query(q{INSERT INTO job (name) VALUES ('warned'); SELECT lo_from_bytea(103, 'warned')});
 ok($result->{ok}, 'what stays behind still commits');
 like($result->{stderr}, qr/WARNING: .*job.*WARNING: .*large object/s, 'with a warning');
@@ -70,9 +71,6 @@ $n2->sql('CREATE ROLE rescue', dbname => 'template1');
 
 # ---- nothing is discarded unasked
 
-like(complete()->{stderr}, qr/55000: cannot compare .* "n3".*older than version 1\.2/s,
-	'a node that has data needs the updated extension');
-$n3->sql('ALTER EXTENSION pg_quorum UPDATE');
 $result = complete();
 is($result->{sqlstate}, '55000', 'differing data is refused');
 is(join("\n", $result->{stderr} =~ /(Node "[^,]*)/g), <<'LOSSES' =~ s/\n\z//r, 'naming the nodes and objects');
@@ -93,7 +91,7 @@ like(complete()->{stderr}, qr/55000: cannot compare .* "n3"/, 'a node that is do
 is($n1->query('SET ROLE deployer; SELECT quorum.replicate_database(overwrite => true)')->{sqlstate}, '42501',
 	'the privilege on the released function does not allow discarding');
 $n3->start;
-wait_for_all(7);
+wait_for_all(8);
 
 # ---- completing
 

@@ -12,7 +12,7 @@ use QuorumCluster;
 use RollingUpgrade qw(wait_for start);
 use Test::More;
 
-my $released = OlderBuild->released('1.3');
+my $released = OlderBuild->released('1.5');
 my @nodes = my ($n1, $n2) = map { Machine->new($_) } qw(n1 n2);
 my $VERSION = q{SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'};
 
@@ -57,7 +57,7 @@ my $reader = IPC::Run::start([ qw(psql -XAtq -d app -h), $n1->{home}, '-p', $n1-
 $reader->pump until length($output // '');
 like(update($n1), qr/is postponed.*False\z/s, 'the update does not queue up for a lock');
 $reader->finish;
-is($n1->sql($VERSION), '1.3', 'so far nothing has changed');
+is($n1->sql($VERSION), '1.5', 'so far nothing has changed');
 
 foreach my $node (@nodes)
 {

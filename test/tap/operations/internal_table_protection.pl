@@ -8,7 +8,7 @@ use QuorumCluster;
 use Test::More;
 
 # The rule is in the library, so it does not need the newest extension.
-my $cluster = QuorumCluster->new(nodes => 3, extension => q{VERSION '1.2'}, conf => "quorum.election_timeout = '2s'\n");
+my $cluster = QuorumCluster->new(nodes => 3, extension => q{VERSION '1.5'}, conf => "quorum.election_timeout = '2s'\n");
 my $node = $cluster->wait_for_leader;
 $node->sql('SELECT quorum.replicate_database()', timeout => 120);
 $node->sql(q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.set('key', '1'); SELECT quorum.send('jobs', '1')}, timeout => 60);

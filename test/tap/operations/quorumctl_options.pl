@@ -6,7 +6,6 @@ use warnings;
 use lib 'test/lib';
 use IPC::Run;
 use Machine;
-use OlderBuild;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
@@ -131,25 +130,6 @@ sub rows { my ($machine) = @_; return $machine->sql('SELECT count(*) FROM t'); }
 	$n3->ctl_is([ $n3->join_through($n1), '--rebuild', '--dry-run' ], 0, qr/\A(?!.*would drop slot).*slot n3 may remain/s,
 		'the slot of a standby that is down is only named');
 	$_->kill9 foreach @machines;
-}
-
-# ---- A cluster in the middle of a rolling upgrade.
-SKIP:
-{
-	skip($ENV{QUORUM_NO_RELEASED_BUILD}, 2) if $ENV{QUORUM_NO_RELEASED_BUILD};
-	my $released = OlderBuild->released('1.1');
-	my $cluster = QuorumCluster->new(nodes => 3, form => 0, extension => $released->extension, conf => 'quorum.election_timeout = 3s');
-	$released->install($_) foreach $cluster->nodes;
-	$cluster->form;
-	my ($n1, $n2, $n3) = $cluster->nodes;
-	$_->sql('GRANT quorum_admin, pg_monitor TO quorum_link') foreach $cluster->nodes;
-	$released->remove($n2);
-	$cluster->wait_for_leader;
-	$n2->sql('ALTER EXTENSION pg_quorum UPDATE');
-	Machine->new('n3')->ctl_is([ 'join', '-D', $n3->data_dir, '--name', 'n3', '--host', '127.0.0.1:' . $n3->port, '--via', $n2->peer_conninfo, '--rebuild' ],
-		3, qr/\A[^\n]*older than 1\.2/, 'a rebuild is refused before any step');
-	is($n3->sql('SELECT voters FROM quorum.status'), 3, 'the node runs and votes');
-	$cluster->cleanup;
 }
 
 # ---- The kinds of data directory.

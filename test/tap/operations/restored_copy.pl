@@ -7,11 +7,10 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 1, extension => q{VERSION '1.1'});
+my $cluster = QuorumCluster->new(nodes => 1);
 my ($original) = $cluster->nodes;
 $original->sql(q{CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);
 	SELECT quorum.replicate('t'); SELECT quorum.set('greeting', '1')}, timeout => 60);
-$original->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);
 
 my $copies = 0;
 
@@ -62,17 +61,14 @@ is($copy->query("BEGIN ISOLATION LEVEL $_; SELECT id FROM t")->{sqlstate}, '2500
 is($copy->sql('SET quorum.read_consistency = local; SELECT id FROM t'), '1', 'unless the read may be stale');
 unlink($mark);
 
-$copy->sql('ALTER EXTENSION pg_quorum UPDATE');
-my ($writes, $messages) = create_cluster($copy, '');
-is($writes, 'any', 'a backup of extension 1.1 has no write mode');
-like($messages, qr/WARNING:.*does not record the write mode/, 'and the caller is warned');
+$copy->stop('immediate');
 
-$original->sql('ALTER EXTENSION pg_quorum UPDATE');
+set_writes('leader');
 is((create_cluster(restore(), ''))[0], 'leader', 'single-primary mode is restored');
 is((create_cluster(restore(), q{, 'any'}))[0], 'any', 'unless another one is asked for');
 
 set_writes('any');
-($writes, $messages) = create_cluster(restore(), '');
+my ($writes, $messages) = create_cluster(restore(), '');
 is($writes, 'any', 'a later change of the mode is restored too');
 unlike($messages, qr/WARNING/, 'without a warning');
 

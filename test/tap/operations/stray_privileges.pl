@@ -23,10 +23,12 @@ $node->sql(q{DROP EXTENSION pg_quorum; CREATE ROLE "Shop"; CREATE ROLE reader; C
 	GRANT SELECT ON quorum.log TO deployer; GRANT SELECT ON quorum.position_ring TO PUBLIC;
 	REVOKE ALL ON FUNCTION quorum.node_members_1_2() FROM PUBLIC;
 	GRANT EXECUTE ON FUNCTION quorum.node_members_1_2() TO deployer, quorum_peer});
+my $defaults = $node->sql('TABLE pg_default_acl');
 $node->stop;
 my ($libraries) = PostgreSQL::Test::Utils::run_command([ 'pg_config', '--pkglibdir' ]);
 $installation->replace_library("$libraries/pg_quorum.so");
 $node->start;
+OlderBuild::wait_for_update($node);
 $cluster->form;
 $cluster->wait_for_newest_log_format;
 $node->sql(q{SELECT quorum.replicate_database(); SELECT quorum.try_lock('replicates the tables of the services')});
@@ -40,10 +42,7 @@ sub reported
 	return pass($name);
 }
 
-my $defaults = $node->sql('TABLE pg_default_acl');
-is($node->sql('BEGIN; ALTER EXTENSION pg_quorum UPDATE; SHOW quorum.ddl; COMMIT'), $node->sql('SHOW quorum.ddl'),
-	'the update leaves the settings of its transaction');
-is($node->sql('TABLE pg_default_acl'), $defaults, 'and the default privileges');
+is($node->sql('TABLE pg_default_acl'), $defaults, 'the update leaves the default privileges');
 is($node->query('SET ROLE reader; TABLE quorum.nodes')->{sqlstate}, '42501', 'what was revoked stays revoked');
 ok($node->query('SET ROLE deployer; TABLE quorum.nodes')->{ok}, 'what was granted stays granted');
 reported('"Shop", PUBLIC, reader', 'inherited grants are reported, and deliberate ones are not');

@@ -1,5 +1,5 @@
 # Tier: upgrade
-# A cluster of release 1.0 (or UPGRADE_FROM) with a history (all types, sequences, tokens, an open outcome, a removed node, a trimmed log) is upgraded node by node under
+# A cluster of the previous release with a history (all types, sequences, tokens, an open outcome, a removed node, a trimmed log) is upgraded node by node under
 # load, with a bulk load beside small transactions.  What was stored is there, what was named answers as before, and no outage is longer than a failover.
 use strict;
 use warnings;
@@ -27,7 +27,7 @@ my $surface = q{
 		UNION ALL
 		SELECT name || ' ' || vartype || ' ' || context FROM pg_settings WHERE name LIKE 'quorum.%') AS lines};
 
-my $released = OlderBuild->released($ENV{UPGRADE_FROM} || '1.0');
+my $released = OlderBuild->released('1.5');
 my $cluster = QuorumCluster->new(
 	nodes => 4,
 	form => 0,
@@ -89,10 +89,10 @@ sub missing_names
 	my ($node) = @_;
 	my %has = map { $_ => 1 } split(/\n/, $node->sql($surface));
 
-	# One default was corrected in 1.2: it made a restore change the write mode from leader to any.
-	my $restore = q{create_cluster_from_backup(node_name text, conninfo text, writes text DEFAULT '%s'::text) void};
-	$has{ sprintf($restore, 'any') } ||= $has{ sprintf($restore, 'unchanged') };
-	return join("\n", grep { !$has{$_} } split(/\n/, $was{$surface}));
+	# What 1.6 has renamed or removed; the changelog lists it.
+	my $changed = qr/^quorum\.(foreign_key_actions|defer_read_barrier|independent)\ |keep_rows|discard
+	  |^(node_status|node_counters|token_samples)\(|^node_\w+_1_[12]\(/x;
+	return join("\n", grep { !$has{$_} && !/$changed/ } split(/\n/, $was{$surface}));
 }
 
 # ---- node by node, under load ---------------------------------------------------------------------------------------

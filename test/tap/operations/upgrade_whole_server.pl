@@ -1,5 +1,5 @@
 # Tier: upgrade
-# The README's cluster, made by release 1.3 with all databases, stored configuration and keys, is upgraded
+# The README's cluster, made by release 1.5 with all databases and stored configuration, is upgraded
 # node by node under writes.  At each step both releases lead, and change the schema and the configuration.
 use strict;
 use warnings;
@@ -12,23 +12,22 @@ use PostgreSQL::Test::Utils;
 use RollingUpgrade qw(wait_for start switch_to);
 use Test::More;
 
-my $released = OlderBuild->released('1.3');
+my $released = OlderBuild->released('1.5');
 my @nodes = my ($n1, $n2, $n3) = map { Machine->new($_) } qw(n1 n2 n3);
 my $VERSIONS = q{SELECT log_format, extversion FROM quorum.status, pg_extension WHERE extname = 'pg_quorum'};
 my $RULES = q{SELECT string_agg(user_name[1], ' ') FROM pg_hba_file_rules WHERE user_name[1] ~ '^tenant'};
 
-# ---- release 1.3
+# ---- release 1.5
 
 append_to_file($Machine::password_file, "secret\n");
 {
 	local $ENV{PATH} = $released->installation . ":$ENV{PATH}";
 	local $Machine::tool = $released->quorumctl;
 	Lifecycle::init($n1, [ $n2, $n3 ], '--all-databases', '--tls', $Machine::tls);
-	$_->ctl_is([ $_->join_through($n1), '--bindir', $released->installation ], 0, qr/clone/, 'release 1.3 clones ' . $_->name)
+	$_->ctl_is([ $_->join_through($n1), '--bindir', $released->installation ], 0, qr/clone/, 'release 1.5 clones ' . $_->name)
 	  foreach $n2, $n3;
 }
-is(join(' ', map { $_->sql($VERSIONS) } @nodes), '5|1.3 5|1.3 5|1.3', 'all nodes run release 1.3');
-my $old_version = $n1->sql(q{SELECT max(quorum.set('busy', to_jsonb(i))) FROM generate_series(1, 5000) AS i});
+is(join(' ', map { $_->sql($VERSIONS) } @nodes), '7|1.5 7|1.5 7|1.5', 'all nodes run release 1.5');
 my @writes = map { Lifecycle::write_to($_, @nodes) } qw(app shop);
 
 my $step = 0;
@@ -44,7 +43,7 @@ sub work_on
 	  "SELECT quorum.set_login_rule('60 tenant', 'host all $tenant 127.0.0.1/32 scram-sha-256')";
 	$leader->sql("SET ROLE $tenant; CREATE TABLE t AS SELECT $step AS n; ALTER TABLE t ADD PRIMARY KEY (n)", $tenant);
 
-	# The releases report the progress of a load differently.
+	# A load is streamed.
 	$leader->sql($_, $tenant)
 	  foreach 'CREATE TABLE loaded (v text)', q{INSERT INTO loaded SELECT repeat('x', 1000) FROM generate_series(1, 5000)};
 	foreach my $node (@nodes)
@@ -73,7 +72,7 @@ sub update_extension
 	return $node->sql('BEGIN READ WRITE; ALTER EXTENSION pg_quorum UPDATE; COMMIT');
 }
 
-work_on($n1, 'release 1.3');
+work_on($n1, 'release 1.5');
 
 # ---- the rolling upgrade
 
@@ -83,10 +82,8 @@ work_on($n3, 'the new library leads with the old extension');
 update_extension($n3);
 upgrade($n2);
 work_on($n3, 'the new extension leads');
-work_on($n1, 'release 1.3 leads two new libraries');
-is($n1->sql($VERSIONS), '5|1.3', 'the log format has not changed so far');
-like($n3->run($n3->psql(q{SELECT quorum.set_server_setting('work_mem', '5MB')}))->{err}, qr/cannot store a default/,
-	'so nothing is stored that release 1.3 would refuse');
+work_on($n1, 'release 1.5 leads two new libraries');
+is($n1->sql($VERSIONS), '7|1.5', 'the log format has not changed so far');
 
 # A difference is reported once it has lasted, and by then any false one would be too.
 foreach my $pair ([ $n2, $n1 ], [ $n1, $n3 ])
@@ -102,9 +99,6 @@ upgrade($n1);
 update_extension($_) foreach $n1, $n2;
 wait_for($_, $VERSIONS, '8|1.6') foreach @nodes;
 work_on($n2, 'all upgraded');
-
-$n2->sql(q{SELECT quorum.set('busy', NULL)});
-cmp_ok($n2->sql(q{SELECT quorum.set('busy', '0')}), '>', $old_version, 'a version of release 1.3 does not come back');
 
 # ---- a failover
 

@@ -51,7 +51,7 @@ is( $n1->sql(q{BEGIN; DROP EXTENSION pg_quorum; CREATE ROLE demoted SUPERUSER; G
 		ALTER EXTENSION pg_quorum ADD FUNCTION own(); REASSIGN OWNED BY demoted TO demoted; SELECT own(); ROLLBACK}),
 	'demoted', 'an ordinary owner of the extension cannot give a function to the superuser');
 
-$n1->sql(q{DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum VERSION '1.1'});
+$n1->sql(q{DROP EXTENSION pg_quorum; CREATE EXTENSION pg_quorum VERSION '1.5'});
 $n2->sql(q{DROP EXTENSION pg_quorum; CREATE SCHEMA tools;
 	SET ROLE installer; CREATE EXTENSION pg_quorum SCHEMA tools});
 $cluster->form;

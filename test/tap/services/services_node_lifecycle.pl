@@ -9,7 +9,7 @@ use QuorumCluster;
 use Test::More;
 use Time::HiRes qw(time usleep);
 
-my $cluster = QuorumCluster->new(nodes => 3, extension => q{VERSION '1.0'});
+my $cluster = QuorumCluster->new(nodes => 3, extension => q{VERSION '1.5'});
 my ($n1, $n2, $n3) = $cluster->nodes;
 my @service_tables = map { "quorum.$_" } qw(lease message setting name_rule);
 
@@ -29,15 +29,14 @@ sub seconds_until_free
 	return time - $start;
 }
 
-# ---- the extension is updated on one node after the other: where it is not yet, the tables come by the log
+# ---- the extension is updated on one node after the other
 {
 	$n1->sql('ALTER EXTENSION pg_quorum UPDATE');
 	$n1->sql(q{SELECT quorum.set('a', '1'); SELECT quorum.send('q', '1', id => 'm'); SELECT quorum.try_lock('l', '1 h')}, timeout => 60);
 	same_everywhere('before the update');
 	$_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $n2, $n3;
-	is($n3->sql(q{SELECT quorum.get('a')}), 1, 'an updated node has the functions for tables that it had before');
+	is($n3->sql(q{SELECT quorum.get('a')}), 1, 'a node that is updated later reads the tables');
 	is($n3->sql(q{SELECT quorum.set('a', '2') IS NOT NULL}), 't', 'and writes them');
-	is($n3->sql(q{SELECT count(*) FROM pg_depend WHERE deptype = 'e' AND classid = 'pg_class'::regclass AND objid = 'quorum.lease'::regclass}), 1, 'they belong to the extension there, too');
 	same_everywhere('after the update');
 }
 

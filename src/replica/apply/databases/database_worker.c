@@ -126,7 +126,9 @@ run_task(DatabaseTask *task)
 {
 	Assert(task->database == MyDatabaseId);
 	apply_name_was_taken = task->name_was_taken;
-	if (task->kind != TASK_SURVEY)
+	if (task->kind == TASK_SURVEY)
+		database_extension_update_outdated();
+	else
 		database_extension_install();
 	lock_checks_start();
 	if (task->kind == TASK_SURVEY)
