@@ -112,7 +112,6 @@ EXTENSION = pg_quorum
 DATA = $(wildcard extension/pg_quorum--*.sql)
 EXTENSION_VERSION := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" pg_quorum.control)
 DATA_built = build/pg_quorum--$(EXTENSION_VERSION).sql
-SCRIPTS = monitoring/quorum-top
 PGFILEDESC = "pg_quorum - tables that commit after a quorum agreed"
 
 # src/README says what each folder may use.  The server provides the CRC, so the core's own is only for tests.

@@ -19,14 +19,12 @@ pg_quorum_status:
     - without_quorum_seconds: {usage: GAUGE, description: "for how long it has had no quorum"}
     - worker_silent_seconds: {usage: GAUGE, description: "time since its consensus worker was seen alive"}
 
-# These two are separate queries, so that the others still work on a node whose extension is at version 1.1.
 pg_quorum_failover:
   query: |
     SELECT (failover_problem IS NOT NULL)::int AS impossible FROM quorum.status
   metrics:
     - impossible: {usage: GAUGE, description: "1 if it leads and no replica can take over"}
 
-# These need extension 1.2 as well.
 pg_quorum_throttle:
   query: |
     SELECT n.node_name, (n.node_name IS NOT DISTINCT FROM s.throttled_by)::int AS active,
@@ -84,7 +82,6 @@ pg_quorum_trouble:
     - trouble: {usage: LABEL, description: "as trouble in quorum.nodes"}
     - active: {usage: GAUGE, description: "1 if it has that trouble"}
 
-# This needs extension 1.3.
 pg_quorum_problems:
   query: |
     SELECT node_name, (SELECT count(*) FROM quorum.node_problems() p WHERE p.node_name = n.node_name AND NOT cannot_serve) AS reported,
@@ -96,7 +93,6 @@ pg_quorum_problems:
     - database: {usage: LABEL, description: "in a replicated instance, a database that its problems concern"}
     - reported: {usage: GAUGE, description: "its rows in quorum.problems, without those that show as trouble"}
 
-# This needs extension 1.5.
 pg_quorum_cluster:
   query: |
     SELECT coalesce(failures_tolerated, 0) AS failures_tolerated, (SELECT count(*) FROM quorum.nodes) AS members FROM quorum.status
@@ -143,7 +139,7 @@ pg_quorum_peer:
     - journal_syncs_total: {usage: COUNTER, description: "how often its journal was made durable"}
     - journal_sync_seconds_total: {usage: COUNTER, description: "time that this took"}
 
-# These three need extension 1.2.  Each node gives the slots of all nodes.
+# Each node gives the slots of all nodes.
 pg_quorum_slot:
   query: |
     SELECT slot_name, kind, node_name, active::int AS active, can_serve::int AS can_serve, lag_entries, retained_bytes,
@@ -177,7 +173,7 @@ pg_quorum_wal:
     - free_bytes: {usage: GAUGE, description: "free space on the file system of its WAL"}
     - limit_bytes: {usage: GAUGE, description: "max_slot_wal_keep_size; -1 if there is no limit"}
 
-# Needs extension 1.2.  An idle server archives nothing, so the age of the last archived file counts
+# An idle server archives nothing, so the age of the last archived file counts
 # only without archive_timeout.  A witness or a joining node has no rows worth archiving.
 pg_quorum_archive:
   query: |
@@ -202,7 +198,7 @@ pg_quorum_backup:
   metrics:
     - failing: {usage: GAUGE, description: "1 if its last scheduled backup has failed, or nothing schedules them"}
 
-# Needs extension 1.2.  The view reads replicated tables, and a scrape must not wait for a quorum or a resync.
+# The view reads replicated tables, and a scrape must not wait for a quorum or a resync.
 pg_quorum_subscriptions:
   query: |
     SET LOCAL quorum.read_consistency = 'local';

@@ -194,7 +194,6 @@ def create_parser() -> argparse.ArgumentParser:
     command(status.status, "show the members and their health")
 
     sub = command(top.top, "watch the cluster")
-    sub.add_argument("conninfo", nargs="?", help="the same as -d")
     sub.add_argument("--interval", type=float, default=1.0, metavar="SECONDS")
     flag(sub, "--once", "print the view once")
 
@@ -219,7 +218,7 @@ def create_parser() -> argparse.ArgumentParser:
 
 
 def _warn_of_unused_options(arguments: argparse.Namespace, report: Report) -> None:
-    """Release 1.2 accepted these, and the result is right without them."""
+    """No error, because the result is right without them."""
     for cause, options in (("cluster", ["bindir", "log"]),
                            ("logical", ["max_rate", "tablespace_mapping"])):
         for option in options:

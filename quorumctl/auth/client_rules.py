@@ -60,8 +60,8 @@ class Rule:
 
 
 def read(node: Connection, setting: str = "hba_file") -> Optional[list[Rule]]:
-    """In their order.  None if this role may not read them, or the extension is older than 1.4."""
-    if not node.value("SELECT has_function_privilege(to_regprocedure('quorum.login_files(text)'), 'EXECUTE')"):
+    """In their order.  None if this role may not read them."""
+    if not node.value("SELECT has_function_privilege('quorum.login_files(text)', 'EXECUTE')"):
         return None
     rules = []
     for file in node.rows("SELECT path, encode(content, 'hex') AS hex, is_loaded, entries"

@@ -173,8 +173,8 @@ class TakeOver:
 
     def write(self, lines: list[str], report: Report) -> None:
         if self.rules is None:
-            report.warn(f"could not read the login rules of {self.label}, which needs version 1.4 of the "
-                        f'extension there. Make sure that "{self.hba_file}" admits your clients.')
+            report.warn(f"could not read the login rules of {self.label}, which needs a member of quorum_peer. "
+                        f'Make sure that "{self.hba_file}" admits your clients.')
         additions = self._additions(lines, report)
         maps = dict.fromkeys(line for rules in additions.values() for rule, _ in rules
                              for line in self._missing_map(rule))

@@ -35,7 +35,7 @@ from ..join_steps.data_steps import Replacement
 from ..join_steps.state import Data
 from ..membership import discovery, other_clusters, voters
 from ..membership import cluster as clusters
-from ..membership.cluster import Cluster, problems_of
+from ..membership.cluster import Cluster
 from ..node import independent
 from ..node import server as servers
 from ..node.server import Server
@@ -46,10 +46,6 @@ PLAN = "pgsql_tmp_heal"  # base backups skip such a name
 # The server's files; see src/ipc/status/clone_wait.c and src/replica/resync/resync.c.
 REFUSAL = "pg_quorum/pgsql_tmp_journal/clone_refusal"
 LAST_RESYNC = "pg_quorum/pgsql_tmp_journal/last_resync"
-
-# Up to extension 1.4, the server shows its request only in these words.
-REQUESTS = ("waiting for a clone", "no clone: ")
-FAILING_ENTRY = "a log entry keeps failing"
 
 TIMEOUT_SECONDS = 10
 
@@ -118,15 +114,12 @@ def _connect(server: Server) -> Connection:
 
 
 def is_asked_for(local: Connection) -> bool:
-    if clusters.may_call(local, "quorum.clone_request"):
-        return bool(local.value("SELECT is_pending FROM quorum.clone_request()"))
-    return str(clusters.status_of(local).get("resync_status")).startswith(REQUESTS)
+    return (clusters.may_call(local, "quorum.clone_request")
+            and bool(local.value("SELECT is_pending FROM quorum.clone_request()")))
 
 
-def _entry_fails(local: Connection, name: str) -> bool:
-    if clusters.may_call(local, "quorum.clone_request"):
-        return bool(local.value("SELECT entry_fails FROM quorum.clone_request()"))
-    return any((problem["node_name"], problem["detail"]) == (name, FAILING_ENTRY) for problem in problems_of(local))
+def _entry_fails(local: Connection) -> bool:
+    return bool(local.value("SELECT entry_fails FROM quorum.clone_request()"))
 
 
 def asks_for_clone(server: Server) -> bool:
@@ -354,7 +347,7 @@ class Heal:
 
         # A follower bears the load, unless it has any trouble.
         for member in sorted(members, key=lambda each: (
-                bool(each["trouble"]) or "definitions_differ" in (each.get("problems") or []), each["is_leader"])):
+                bool(each["trouble"]) or "definitions_differ" in (each["problems"] or []), each["is_leader"])):
             if member["node_name"] != plan.name and member["role"] != "witness" and _is_healthy(member):
                 try:
                     (current if self._check_donor(member, plan) else lagging).append(member)
@@ -377,7 +370,7 @@ class Heal:
     def _make_plan(self) -> Plan:
         server, name = self.server, self.server.node_name or ""
         with _connect(server) as local:
-            if independent.is_independent(local):  # a library before 1.5 may ask for a clone all the same
+            if independent.is_independent(local):
                 raise Refused("this is an independent server", independent.HOW_TO_REJOIN)
             archive_mode = local.setting("archive_mode")
             known = [row[0] for row in local.run("SELECT conninfo FROM quorum.nodes WHERE node_name <> %s", name)]
@@ -398,7 +391,7 @@ class Heal:
             # The first learner of a cluster gets its vote when a second one joins.
             awaits_vote = (sum(member["is_voter"] for member in members) == 1
                            and local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) == "on")
-            entry_fails = _entry_fails(local, name)
+            entry_fails = _entry_fails(local)
             last_resync = server.data / LAST_RESYNC
             is_witness = clusters.is_witness(local)
             return Plan(

@@ -115,8 +115,6 @@ class Departure:
                           'Drop or change them. "quorumctl remove" only takes a node out of the cluster.')
 
     def _check_last_copies(self, local: Connection) -> None:
-        if not local.value("SELECT to_regclass('quorum.message')"):
-            return
         (messages, keys), = local.run("SELECT (SELECT count(*) FROM quorum.message WHERE state <> 'done'),"
                                       " (SELECT count(*) FROM quorum.setting WHERE key <> '')")
         if (messages or keys) and not self.arguments.discard_queues:
@@ -209,9 +207,8 @@ class Departure:
                               "Add --writable. Writes to the tables that were replicated then stay on this server.")
             if is_last:
                 self._check_last_copies(local)
-                if local.value("SELECT to_regclass('quorum.slots')"):
-                    for slot, in local.run("SELECT slot_name FROM quorum.slots WHERE kind = 'cluster'"):
-                        self.report.warn(f"slot {slot} ends with the cluster, so its consumer must start over")
+                for slot, in local.run("SELECT slot_name FROM quorum.slots WHERE kind = 'cluster'"):
+                    self.report.warn(f"slot {slot} ends with the cluster, so its consumer must start over")
             elif not is_removed and not self.arguments.force:
                 self._remove(cluster, members)
             elif not is_removed:

@@ -70,8 +70,8 @@ class UpgradeJoin(Join):
         """pg_hba.conf and pg_ident.conf, with the local lines too, which quorumctl itself depends on."""
         rules = client_rules.read(self.donor)
         if rules is None:
-            raise Failure(f"could not read the login rules of {self.donor.label}, which needs extension 1.4",
-                          "Upgrade pg_quorum on all nodes first, with the present version of PostgreSQL.")
+            raise Failure(f"could not read the login rules of {self.donor.label}",
+                          "That needs a member of quorum_peer.")
         text = f"{peer_rules.HEADING}: the rules of {self.donor.label}\n"  # so that join adds none of them again
         for block, group in itertools.groupby(rules, lambda rule: rule.block):
             text += block + "".join(map(self._line, group)) + (peer_rules.END_MARK + "\n" if block else "")

@@ -110,8 +110,7 @@ def remove(arguments: argparse.Namespace, report: Report) -> Exit:
                     cluster.entry.run("SELECT quorum.remove_node(%s)", name)
             for warning in cluster.entry.take_warnings():
                 report.warn(warning)
-    elif (cluster.entry.value("SELECT to_regclass('quorum.log_holds')")
-          and cluster.entry.value("SELECT true FROM quorum.log_holds WHERE node_name = %s", name)):
+    elif cluster.entry.value("SELECT true FROM quorum.log_holds WHERE node_name = %s", name):
         if report.step(f"stop keeping the log for {name}"):
             cluster.entry.run("SELECT quorum.release_log(%s)", name)
     else:

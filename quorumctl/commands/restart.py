@@ -121,11 +121,10 @@ class Restart:
                               *(f"{name}: {why}" for name, why in reasons.items())])
 
         # A link outlives its password and certificate, but not a restart.
-        if cluster.entry.value("SELECT to_regproc('quorum.try_link')"):
-            for voter in running:
-                if why := cluster.entry.value("SELECT quorum.try_link(%s, %s)", voter["node_name"],
-                                              voter["conninfo"]):
-                    return f"{self.name} could not link to {voter['node_name']} again: {why}"
+        for voter in running:
+            if why := cluster.entry.value("SELECT quorum.try_link(%s, %s)", voter["node_name"],
+                                          voter["conninfo"]):
+                return f"{self.name} could not link to {voter['node_name']} again: {why}"
         return None
 
     def _others_go_first(self, nodes: cluster_lock.Members, began: float) -> bool:

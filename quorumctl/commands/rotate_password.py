@@ -60,7 +60,6 @@ class Rotation:
         self.cluster = clusters.Cluster(self.local, {})
         self.members = self.cluster.members()
         self.own = self.cluster.member(self.cluster.entry_name)
-        self._check_version(self.local)
         self.old, self.new = self._choose_roles()
 
         # Other clusters on this machine may share the password file and the names of the roles.
@@ -71,12 +70,6 @@ class Rotation:
         # A node that is not the writer may still change roles that are not replicated.
         self.local.run("SET default_transaction_read_only = off")
         access.keep_out_of_log(self.local)
-
-    @staticmethod
-    def _check_version(node: Connection) -> None:
-        if node.value("SELECT to_regproc('quorum.try_link')") is None:
-            raise Refused(f"the extension on {node.label} is older than version 1.3",
-                          "Finish the upgrade first.")
 
     def _choose_roles(self) -> tuple[str, str]:
         current = _role_of(self.own)
@@ -120,7 +113,6 @@ class Rotation:
                             **_conninfo(member, role)}
                 try:
                     with Connection(conninfo, f'node "{member["node_name"]}"') as node:
-                        self._check_version(node)
                         objection = check(node)
                 except Refused:
                     raise

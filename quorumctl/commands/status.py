@@ -20,12 +20,12 @@ def status(arguments: argparse.Namespace, report: Report) -> Exit:
     rows = [["NODE", "ADDRESS", "ROLE", "VOTES", "LAG", "STATE"]]
     rows += [[member["node_name"], str(clusters.address_of(member)), member["role"] or "?",
               "yes" if member["is_voter"] else "no", top.seconds_text(member["lag_seconds"]),
-              member["trouble"] or ("joining" if member.get("joining") else "ok")]
+              member["trouble"] or ("joining" if member["joining"] else "ok")]
              for member in members]
     report.say(top.status_line(own), "", *table(rows))
     for member in members:
         detail = (member["last_error"] or member["trouble"] and member["link_error"]
-                  or member.get("join_progress"))
+                  or member["join_progress"])
         if detail:
             report.say(f"{member['node_name']}: {' '.join(detail.split())}")
     for problem in problems:
@@ -34,9 +34,9 @@ def status(arguments: argparse.Namespace, report: Report) -> Exit:
         report.result["local_databases"] = local_databases
         report.say(f"These databases are local to {cluster.entry_name}, and do not fail over: "
                    f"{', '.join(local_databases)}.")
-    if own["has_quorum"] and own.get("failures_tolerated") == 0 and len(members) > 1:
+    if own["has_quorum"] and own["failures_tolerated"] == 0 and len(members) > 1:
         report.say("The cluster survives no further failure.")
-    if own.get("failover_problem"):
+    if own["failover_problem"]:
         report.say(f"No replica can take over: {own['failover_problem']}.")
 
     if not own["has_quorum"]:

@@ -42,8 +42,6 @@ class Tls:
         self.cluster = clusters.Cluster(self.local, {"passfile": str(server.passfile)})
         self.name = self.cluster.entry_name
         self.own = self.cluster.member(self.name)
-        if self.local.value("SELECT to_regproc('quorum.try_link')") is None:
-            raise Refused("the extension is older than version 1.3", "Finish the upgrade first.")
         self.conninfo = {**clusters.conninfo_of(self.own), **options}
         if not access.needs_tls(self.conninfo):
             self.conninfo["sslmode"] = "require"

@@ -109,7 +109,7 @@ def node_lines(nodes: list[dict[str, Any]]) -> list[str]:
         why = node["last_error"] or (node["link_error"] if node["trouble"] else None)
         if node["blocked_by"]:
             why = f"process {node['blocked_by']} there holds a lock that the log needs"
-        why = why or node.get("join_progress")
+        why = why or node["join_progress"]
         if why:
             lines.append("    " + " ".join(why.split()))
     return lines
@@ -176,9 +176,7 @@ def run_in_terminal(window: "curses.window", node: Connection, interval: float) 
 def top(arguments: argparse.Namespace, report: Report) -> Exit:
     if not arguments.interval >= 0.1:
         raise UsageError("--interval is at least 0.1")
-    if arguments.conninfo is not None:
-        arguments.dbname = arguments.conninfo
-    node = cluster.connect(arguments, allow_password=True)  # as quorum-top always has
+    node = cluster.connect(arguments)
     node.close()
     if report.as_json:
         report.result = ask(node).answer

@@ -111,8 +111,6 @@ def _in_open_database(local: Connection, keeps_unlogged_rows: bool, in_clone: li
 
 
 def _in_closed_database(local: Connection, oid: int) -> list[str]:
-    if not local.value("SELECT to_regproc('quorum.local_data')"):  # since extension 1.4
-        return ["whatever is local"]
     return [line for line, in local.run("SELECT quorum.local_data(%s)", oid) if line]
 
 

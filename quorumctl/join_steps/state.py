@@ -115,9 +115,6 @@ class JoinState:
                                 f'node "{donor["node_name"]}"')
         self.login = Login(self.donor.user, self.donor.database, credentials.get("password"),
                            access.needs_tls(self.via), clusters.replicates_instance(self.donor))
-        if self.donor.value("SELECT to_regclass('quorum.log_holds')") is None:
-            raise Refused("the cluster's extension is older than version 1.2",
-                          "Upgrade the cluster, or call quorum.join_cluster().")
 
     def _mark(self) -> Row:
         """A mark says nothing about other data that was put in its place, such as the old data."""

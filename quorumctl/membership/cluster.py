@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import re
 import time
 from typing import Callable, Optional, TypeVar
 
@@ -11,6 +12,8 @@ from ..base.db import Connection, Conninfo, Row
 from ..base.errors import Failure, Refused, Unreachable, UsageError
 from ..base.report import Report
 from ..node import server
+
+PREVIOUS_RELEASE = "1.5"
 
 TIMEOUT_SECONDS = 30
 RETRY_SECONDS = 0.2
@@ -51,6 +54,16 @@ def has_extension(local: Connection) -> bool:
     return bool(local.value("SELECT true FROM pg_extension WHERE extname = 'pg_quorum'"))
 
 
+def version_numbers(version: str) -> list[int]:
+    return [int(part) for part in re.findall("[0-9]+", version)]
+
+
+def is_outdated(node: Connection) -> bool:
+    """Whether the extension is older than the previous release.  This release's library updates it at its start."""
+    version = node.value("SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'")
+    return version is not None and version_numbers(version) < version_numbers(PREVIOUS_RELEASE)
+
+
 def status_of(connection: Connection) -> Row:
     if connection.value("SELECT to_regclass('quorum.status')") is None:
         raise Refused(f'database "{connection.database}" of {connection.label} does not have the '
@@ -67,8 +80,8 @@ def check_quorum(local: Connection) -> None:
 def problems_of(node: Connection) -> list[Row]:
     """What the nodes report of themselves, without their trouble and the state of the quorum.
 
-    Empty if the extension is older than 1.3, or the role may not monitor the cluster."""
-    if not node.rows("SELECT 1 WHERE has_table_privilege(to_regclass('quorum.problems'), 'SELECT')"):
+    Empty if the role may not monitor the cluster."""
+    if not node.value("SELECT has_table_privilege('quorum.problems', 'SELECT')"):
         return []
     return node.rows("SELECT * FROM quorum.node_problems() ORDER BY node_name, problem")
 
@@ -80,9 +93,7 @@ def describe_problem(problem: Row) -> str:
 
 def can_store_config(node: Connection) -> bool:
     """Whether this session could change the settings and login rules that the cluster stores."""
-    status = status_of(node)
-    return bool(status["has_quorum"] and (status.get("log_format") or 0) >= 5 and node.value(
-        "SELECT current_setting('is_superuser')::bool AND to_regproc('quorum.check_config') IS NOT NULL"))
+    return bool(status_of(node)["has_quorum"] and node.value("SELECT current_setting('is_superuser')::bool"))
 
 
 def capture_state(node: Connection) -> str:
@@ -94,13 +105,13 @@ def replicates_database(node: Connection) -> bool:
 
 
 def replicates_instance(node: Connection) -> bool:
-    """Reads the catalog, so that a server of any release can answer."""
+    """Reads the catalog, so that any database can answer."""
     return bool(node.value("SELECT true FROM pg_shseclabel WHERE provider = 'pg_quorum_cluster'"
                            " AND classoid = 'pg_database'::regclass AND label = 'instance'"))
 
 
 def may_call(node: Connection, function: str) -> bool:
-    """Also false if the node's extension is too old to have it."""
+    """Also false if the function does not exist."""
     return bool(node.value("SELECT has_function_privilege(to_regproc(%s), 'EXECUTE')", function))
 
 
@@ -110,23 +121,15 @@ def is_witness(node: Connection) -> bool:
         status = status_of(node)
         if status["role"] == "witness" or status["node_name"] is None:
             return bool(status["role"] == "witness")
-        if may_call(node, "quorum.node_identity"):
-            return bool(node.value("SELECT is_witness FROM quorum.node_identity()"))
-
-        # Before extension 1.4: of the nodes that know their name, only a witness has no lineage.
-        if may_call(node, "quorum.log_lineage"):
-            return bool(node.value("SELECT cluster_id IS NULL FROM quorum.log_lineage(0)"))
-
-        # A mere peer then cannot tell a witness from a node that waits for its copy.
-        return not node.value("SELECT quorum.check_config('setting', 'lock_timeout', '0')")
+        return bool(node.value("SELECT is_witness FROM quorum.node_identity()"))
     except Refused:
         return False
 
 
 def is_joining(node: Connection) -> bool:
     """Asks the node itself, because its reports reach the others later."""
-    return any(row.get("joining") for row in node.rows(
-        "SELECT * FROM quorum.nodes WHERE node_name = (SELECT node_name FROM quorum.status)"))
+    return bool(node.value(
+        "SELECT joining FROM quorum.nodes WHERE node_name = (SELECT node_name FROM quorum.status)"))
 
 
 def show_progress(node: Connection, report: Report) -> None:
@@ -151,6 +154,9 @@ class Cluster:
         self.entry_name: str = status_of(entry)["node_name"]
         if self.entry_name is None:
             raise Refused(f"{entry.label} is not a member of a cluster")
+        if is_outdated(entry):
+            raise Failure(f"the extension on {entry.label} is older than version {PREVIOUS_RELEASE}",
+                          "Stop all nodes, install this release, and start them. Each then updates its extension.")
 
     def members(self, seen_from: Optional[Connection] = None) -> list[Row]:
         return (seen_from or self.entry).rows(
@@ -200,14 +206,14 @@ class Cluster:
         return self.on_leader(self.members)
 
 
-def connect(arguments: argparse.Namespace, allow_password: bool = False) -> Connection:
+def connect(arguments: argparse.Namespace) -> Connection:
     """To the node that the command line names.  There is no default."""
     if arguments.cluster or arguments.pgdata:
         local = server.find(arguments)
         return local.connect(arguments.dbname or local.setting("quorum.database") or "postgres")
     if arguments.dbname is None and not os.environ.keys() & {"PGHOST", "PGSERVICE"}:
         raise UsageError("no node is named", "Use -d with a connection string, --cluster or -D.")
-    conninfo = db.parse_conninfo(arguments.dbname or "", allow_password)
+    conninfo = db.parse_conninfo(arguments.dbname or "")
     if arguments.username:
         conninfo["user"] = arguments.username
     return Connection(conninfo, "the node")

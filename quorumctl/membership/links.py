@@ -75,7 +75,7 @@ def awaited_after_start(local: Connection) -> Optional[str]:
     if own not in voters:
         return None
     running = {name for name, voter in voters.items() if name != own and not (
-        voter["trouble"] in ("unreachable", "stopped") or voter["role"] == "removed" or voter.get("joining")
+        voter["trouble"] in ("unreachable", "stopped") or voter["role"] == "removed" or voter["joining"]
         or voter["trouble"] == "refused" and voter["role"] is None and not is_new)}
     missing = {}
     for name in sorted(running):

@@ -16,9 +16,6 @@ from .cluster import Cluster, problems_of
 # A node writes a stored rule within a few seconds of the change, or of its join.
 STORED_RULES_SECONDS = 10
 
-# Earlier releases also report login rules that differ only in their form.
-LOG_FORMAT_OF_EXACT_REPORTS = 6
-
 
 class Choice(NamedTuple):
     name: Optional[str]  # None leaves the choice to the cluster
@@ -56,8 +53,7 @@ def choose(cluster: Cluster, target: Optional[str] = None) -> Choice:
     if leader is None or not status["has_quorum"] or leader["node_name"] in unable:
         return Choice(target)
     clients_follow = status["writes"] == "leader" and not independent.has_own_clients(cluster.entry)
-    reported = [problem["node_name"] for problem in problems if problem["problem"] == "login_rules_differ"
-                and status["log_format"] >= LOG_FORMAT_OF_EXACT_REPORTS]
+    reported = [problem["node_name"] for problem in problems if problem["problem"] == "login_rules_differ"]
     candidates = [member for member in members if member is not leader and member["is_voter"] and member["reachable"]
                   and member["role"] != "witness" and target in (None, member["node_name"])]
     lockouts = {}
@@ -72,7 +68,7 @@ def choose(cluster: Cluster, target: Optional[str] = None) -> Choice:
     fit = [member for member in candidates if member["node_name"] not in lockouts]
     if not fit:
         return Choice(target, "\n".join(lockouts.values()))
-    best = min(fit, key=lambda member: (bool(member["trouble"]), bool(member.get("problems")),
+    best = min(fit, key=lambda member: (bool(member["trouble"]), bool(member["problems"]),
                                         member["lag_seconds"] or 0))
     return Choice(best["node_name"])
 

@@ -4,12 +4,11 @@ An older library cannot serve a newer extension.  So the update waits until the 
 release for good.  Until then, the operator can still put it back on any node.
 """
 
-import re
-
 from ..base.db import Connection
 from ..base.errors import Failure
 from ..base.report import Report
 from ..membership import cluster as clusters
+from ..membership.cluster import version_numbers
 from .server import Server
 
 # Sessions that need the same lock queue up while the update waits for it.
@@ -17,27 +16,22 @@ LOCK_TIMEOUT = "100ms"
 LOCK_NOT_AVAILABLE = "55P03"
 
 
-def _numbers(version: str) -> list[int]:
-    return [int(part) for part in re.findall("[0-9]+", version)]
-
-
 def _is_safe(local: Connection, version: str) -> bool:
-    """The views are those of the older extension, and may lack columns."""
     status = clusters.status_of(local)
     if not status["has_quorum"]:
         return False
     members = local.rows("SELECT * FROM quorum.nodes")
-    own = [member.get("newest_log_format") for member in members if member["node_name"] == status["node_name"]]
+    own = [member["newest_log_format"] for member in members if member["node_name"] == status["node_name"]]
 
     # The leader raises the format once all members have announced it, and no older library can follow then.
-    if own != [status.get("log_format")]:
+    if own != [status["log_format"]]:
         return False
-    if any(member.get("version") and _numbers(member["version"]) < _numbers(version) for member in members):
+    if any(member["version"] and version_numbers(member["version"]) < version_numbers(version)
+           for member in members):
         return False
 
     # A clone under way has its donor's extension, and is refused if the leader's has become newer.
-    return not any(member.get("joining") for member in members) and not (
-        local.value("SELECT to_regclass('quorum.log_holds')") and local.value("SELECT true FROM quorum.log_holds"))
+    return not any(member["joining"] for member in members) and not local.value("SELECT true FROM quorum.log_holds")
 
 
 def _update(local: Connection, report: Report) -> bool:
@@ -45,9 +39,9 @@ def _update(local: Connection, report: Report) -> bool:
         return True
     installed, available = local.run("SELECT installed_version, default_version FROM pg_available_extensions"
                                      " WHERE name = 'pg_quorum'")[0]
-    if _numbers(installed) >= _numbers(available):
+    if version_numbers(installed) >= version_numbers(available):
         return True
-    if not _is_safe(local, available):
+    if clusters.is_outdated(local) or not _is_safe(local, available):
         return False
     if not report.step(f"update extension pg_quorum from {installed} to {available}"):
         return False

@@ -16,7 +16,7 @@ from chart_lab import (CHART, NAMESPACE, PATH, Release, api, application_with, c
                        run_stages, secret)
 from podman_lab import GATEWAY, IMAGE, LOGS, WORK, check, query, run, wait_until
 
-OLD_CHART = f"{run('test/run/released-build', '1.3')}/{CHART}"
+OLD_CHART = f"{run('test/run/released-build', '1.5')}/{CHART}"
 BUCKET = WORK / "s3" / "backups"
 S3_PORT = 9000
 CREDENTIALS = {"access-key-id": "test", "secret-access-key": "it's a $ecret"}
@@ -139,12 +139,12 @@ def dependency():
     helm("install", "shop", application_with(OLD_CHART, "shop"), values=given, namespace="parent")
     before = state()
     helm("upgrade", "shop", application_with(CHART, "shop"), values=given, namespace="parent")
-    check("a dependency of release 1.3 keeps its objects, selectors and secrets", (len(before), state()), (11, before))
+    check("a dependency of release 1.5 keeps its objects, selectors and secrets", (len(before), state()), (11, before))
 
 
 def upgrade():
-    values["image"] = f"{IMAGE}:1.3"
-    release.install("with the chart and the image of release 1.3", OLD_CHART)
+    values["image"] = f"{IMAGE}:1.5"
+    release.install("with the chart and the image of release 1.5", OLD_CHART)
     secrets, stanzas = (secret("db"), secret("db-tls")), list(map(stanza_of, runner.pods.values()))
     release.upgrade("with this chart, the old values and the old image", "--reuse-values")
     values["image"] = IMAGE

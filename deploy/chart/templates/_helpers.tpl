@@ -14,16 +14,13 @@ So the templates read those in parentheses, as in (.Values.backup).enabled, whic
 
 {{- /*
 A chart from "helm create" gives its own account the release's name, if that contains the chart's name.
-As its dependency, this chart then uses another, unless the pods of an older release use that one already.
+As its dependency, this chart then uses another.
 */}}
 {{- define "pg-quorum.serviceAccount" -}}
 {{- $name := include "pg-quorum.name" . }}
 {{- $path := splitList "/" .Template.BasePath }}
 {{- if and (gt (len $path) 2) (eq $name .Release.Name) (contains (first $path) $name) }}
-{{- $old := lookup "v1" "ServiceAccount" .Release.Namespace $name }}
-{{- if ne (dig "metadata" "labels" "app.kubernetes.io/name" "" $old) .Chart.Name }}
 {{- $name = print $name "-" (lower .Chart.Name | replace "_" "-") }}
-{{- end }}
 {{- end }}
 {{- (.Values.serviceAccount).name | default $name }}
 {{- end }}

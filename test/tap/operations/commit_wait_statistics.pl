@@ -1,5 +1,5 @@
 # Tier: extra
-# Why is it slow?  Sums and counts, the log line of a slow COMMIT, the workers among the sessions, and monitoring/quorum-top tell; quorum.leader_priority decides who leads.
+# Why is it slow?  Sums and counts, the log line of a slow COMMIT, the workers among the sessions, and quorumctl top tell; quorum.leader_priority decides who leads.
 use strict;
 use warnings;
 use FindBin;
@@ -51,10 +51,10 @@ my $seen = $other->query(q{SET ROLE watcher; SELECT count(*) > 0 FROM quorum.log
 is($seen->{sqlstate}, '', 'pg_monitor reads it all') or diag($seen->{stderr});
 is($other->query('SET ROLE watcher; SELECT quorum.reset_stats()')->{sqlstate}, '42501', 'and resets nothing');
 
-# ---- quorum_top, as that role
+# ---- quorumctl top, as that role
 my ($out, $err) = ('', '');
-IPC::Run::run([ 'monitoring/quorum-top', '--once', '--interval', '0.2', $other->connstr('postgres') . ' user=watcher' ], '>', \$out, '2>', \$err, IPC::Run::timeout(60));
-is($err, '', 'quorum-top has no complaint');
+IPC::Run::run([ 'quorumctl/quorumctl', 'top', '--once', '--interval', '0.2', '-d', $other->connstr('postgres') . ' user=watcher' ], '>', \$out, '2>', \$err, IPC::Run::timeout(60));
+is($err, '', 'top has no complaint');
 like($out, qr/^@{[ $other->name ]} \(follower\)   quorum, /, 'it says who was asked');
 like($out, qr/^$_ .* up /m, "and how $_ is") foreach map { $_->name } $cluster->nodes;
 is(join("\n", grep { /^n\d +\w/ && length > 80 } split(/\n/, $out)), '', 'in 80 columns');

@@ -249,12 +249,12 @@ is(scalar @{ $n1->ctl_is([ 'top', '-d', $socket, '--json' ], 0, qr/./, 'top --js
 {
 	local %ENV = ($n1->environment, TERM => 'xterm');
 	my ($keys, $terminal) = ('', '');
-	my $top = IPC::Run::start([ 'monitoring/quorum-top', $socket ], '<pty<', \$keys, '>pty>', \$terminal, IPC::Run::timeout(180));
+	my $top = IPC::Run::start([ $Machine::tool, 'top', '-d', $socket ], '<pty<', \$keys, '>pty>', \$terminal, IPC::Run::timeout(180));
 	$top->pump until $terminal =~ /q: quit/;
 	$keys = 'q';
-	ok($top->finish && $terminal =~ /TROUBLE/, 'quorum-top draws its view until q is pressed');
+	ok($top->finish && $terminal =~ /TROUBLE/, 'top draws its view until q is pressed');
 }
-is($n1->run('monitoring/quorum-top', '--once', "host=$n5->{home} port=$n5->{port}")->{status}, 1, 'and exits with 1 if the node is down');
+isnt($n1->ctl('top', '--once', '-d', "host=$n5->{home} port=$n5->{port}")->{status}, 0, 'and fails if the node is down');
 
 wait_for_health($n1);
 $n1->ctl_is([ 'switchover', $n1->server, 'n2' ], 0, qr/n2 is the leader/, 'a switchover through another node');
