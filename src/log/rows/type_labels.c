@@ -12,10 +12,12 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
+#include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
@@ -212,30 +214,53 @@ read_type(WriteSetReader *reader)
 	return GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum(name), ObjectIdGetDatum(schema));
 }
 
-const char *
-type_label_before(WriteSetReader *reader, Oid type, const char *label)
+LabelChange
+type_label_read(WriteSetReader *reader)
 {
-	bool		renames_it = (writeset_read_u8(reader) & LABEL_IS_RENAMED) != 0 && read_type(reader) == type &&
-		strcmp(writeset_read_text(reader), label) == 0;
+	uint8		flags = writeset_read_u8(reader);
+	LabelChange change = {.is_rename = (flags & LABEL_IS_RENAMED) != 0, .is_after = (flags & LABEL_IS_AFTER) != 0};
 
-	return renames_it ? writeset_read_text(reader) : label;
+	change.type = read_type(reader);
+	change.label = writeset_read_text(reader);
+	change.other = writeset_read_text(reader);
+	if (get_typtype(change.type) != TYPTYPE_ENUM)
+		change.type = InvalidOid;
+	return change;
+}
+
+void
+type_label_rename(Oid type, const char *old_label, const char *label)
+{
+	if (!has_label(type, old_label) || has_label(type, label))
+		return;
+	type_label_lock_users(type);
+	RenameEnumLabel(type, old_label, label);
+	CommandCounterIncrement();
+}
+
+char *
+type_label_provisional(const char *label)
+{
+	return psprintf("pg_quorum pending " UINT64_FORMAT,
+					hash_bytes_extended((const unsigned char *) label, (int) strlen(label), 0));
 }
 
 void
 type_label_apply(WriteSetReader *reader)
 {
-	uint8		flags = writeset_read_u8(reader);
-	Oid			type = read_type(reader);
-	char	   *label = writeset_read_text(reader);
-	char	   *other = writeset_read_text(reader);	/* the old label, or the neighbor */
+	LabelChange change = type_label_read(reader);
 
-	if (!OidIsValid(type) || get_typtype(type) != TYPTYPE_ENUM || has_label(type, label))
+	if (!OidIsValid(change.type))
 		return;
-	if ((flags & LABEL_IS_RENAMED) == 0)
-		AddEnumLabel(type, label, has_label(type, other) ? other : NULL, (flags & LABEL_IS_AFTER) != 0, true);
-	else if (has_label(type, other))
+	if (change.is_rename)
 	{
-		type_label_lock_users(type);
-		RenameEnumLabel(type, other, label);
+		type_label_rename(change.type, change.other, change.label);
+		return;
 	}
+
+	/* A resync that failed may have added the label. */
+	type_label_rename(change.type, type_label_provisional(change.label), change.label);
+	if (!has_label(change.type, change.label))
+		AddEnumLabel(change.type, change.label, has_label(change.type, change.other) ? change.other : NULL,
+					 change.is_after, true);
 }

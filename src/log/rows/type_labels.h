@@ -42,8 +42,23 @@ extern void type_label_lock_users(Oid type);
 /* Appends a WRITESET_TYPE_LABEL operation for a statement that has run on this node. */
 extern void type_label_put(StringInfo buffer, Oid type, const AlterEnumStmt *statement);
 
-/* Reads the body of such an operation, and returns what the type's label was called before it. */
-extern const char *type_label_before(WriteSetReader *reader, Oid type, const char *label);
+typedef struct LabelChange
+{
+	Oid			type;			/* InvalidOid if this node has no such enum */
+	bool		is_rename;
+	bool		is_after;
+	char	   *label;
+	char	   *other;			/* the old label, or the neighbor of a new one */
+} LabelChange;
+
+/* Reads the body of such an operation. */
+extern LabelChange type_label_read(WriteSetReader *reader);
+
+/* Does nothing unless the type has the old label and lacks the new one. */
+extern void type_label_rename(Oid type, const char *old_label, const char *label);
+
+/* What a resync calls a new label while an older one still has its name. */
+extern char *type_label_provisional(const char *label);
 
 /* Does nothing if the type already has the label, or does not exist here. */
 extern void type_label_apply(WriteSetReader *reader);

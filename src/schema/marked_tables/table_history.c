@@ -28,7 +28,7 @@
 /* Rows that another transaction is deleting are left to it, so that unrelated DDL never waits. */
 static const char prune_query[] =
 	"DELETE FROM quorum.table_ddl WHERE ctid IN (SELECT ctid FROM quorum.table_ddl AS old WHERE place <= $1"
-	" AND (change_id = 0 OR table_id NOT IN (SELECT table_id FROM quorum.replicated_table)"
+	" AND table_id >= 0 AND (change_id = 0 OR table_id NOT IN (SELECT table_id FROM quorum.replicated_table)"
 	"  OR EXISTS (SELECT FROM quorum.table_ddl WHERE table_id = old.table_id AND place > old.place))"
 	" FOR UPDATE SKIP LOCKED)";
 
@@ -64,6 +64,12 @@ table_history_version(uint64 table_id)
 {
 	return (uint64) run_with_number("SELECT change_id FROM quorum.table_ddl WHERE table_id = $1"
 									" ORDER BY place DESC LIMIT 1", (int64) table_id);
+}
+
+int64
+table_history_count(uint64 table_id)
+{
+	return run_with_number("SELECT count(*) FROM quorum.table_ddl WHERE table_id = $1", (int64) table_id);
 }
 
 static pg_crc32c

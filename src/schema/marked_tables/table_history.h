@@ -9,6 +9,8 @@
  * version of this node's definition, so it is kept as long as the table is replicated.  Apart from that only
  * the last TABLE_HISTORY_LENGTH changes are kept.  Markings are not in the chain, because a node whose
  * extension was older than 1.4 has no row for them.
+ *
+ * The renames of enum labels are all kept, because nothing else could show them (replica/resync/missed_labels.c).
  */
 #ifndef QUORUM_TABLE_HISTORY_H
 #define QUORUM_TABLE_HISTORY_H
@@ -54,6 +56,9 @@ extern void table_history_store_label(const char *body, int length);
 
 /* The change_id of the table's last statement on this node; 0 if none. */
 extern uint64 table_history_version(uint64 table_id);
+
+/* How many rows have this ID. */
+extern int64 table_history_count(uint64 table_id);
 
 /* Makes the history that of another node (HistoryRow *); NIL empties it. */
 extern void table_history_replace(const List *rows);

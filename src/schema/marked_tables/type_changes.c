@@ -84,7 +84,7 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 }
 
 /*
- * A resync cannot infer every change of labels.  A node that stops at a row with a label that it has missed can commit
+ * A resync refuses labels that the history does not explain.  A node that stops for that reason can commit
  * nothing through the log, so the type's owner must be able to repeat the change here alone.
  */
 static bool
