@@ -35,6 +35,7 @@
 
 #include "base/node/config.h"
 #include "base/node/log_format.h"
+#include "base/util/c_functions.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/relation_cache.h"
@@ -67,6 +68,8 @@ typedef struct ColumnCodec
 	FmgrInfo	write;			/* send, or output function */
 	FmgrInfo	read;			/* receive, or input function */
 	Oid			read_parameter;
+	PGFunction	late_send;		/* see find_late_binary_form(); NULL for other types */
+	PGFunction	late_receive;
 	bool		names_objects;	/* object_names.h */
 	List	   *domains;		/* within the type, whose checks reading would run */
 	ValueRisk	doubt;
@@ -146,6 +149,29 @@ writeset_type_travels_as_text(Oid type)
 	}
 }
 
+/*
+ * These types got their binary form in a version of their extension that a server may not have
+ * installed, although its library has the functions.  From log format 8 on all servers use that form,
+ * so that they read each other's rows and agree on checksums.  Either form is accepted.
+ */
+static void
+find_late_binary_form(ColumnCodec *column)
+{
+	static const char *const types[] = {"cube", "lquery", "ltree", "ltxtq"};
+	Oid			input;
+	Oid			parameter;
+
+	if (column->type < FirstNormalObjectId)
+		return;
+	getTypeInputInfo(column->type, &input, &parameter);
+	for (int i = 0; i < lengthof(types); i++)
+		if (c_function_is(input, psprintf("%s_in", types[i])))
+		{
+			column->late_send = c_function_in_same_library(input, psprintf("%s_send", types[i]));
+			column->late_receive = c_function_in_same_library(input, psprintf("%s_recv", types[i]));
+		}
+}
+
 void
 writeset_trust_domains(void)
 {
@@ -216,6 +242,7 @@ build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext con
 	else if (column->type == TSQUERYARRAYOID)
 		receive_array_of_tsquery(&column->read, context);
 	catalog_values_install(&column->read, column->type);
+	find_late_binary_form(column);
 	column->names_objects = type_names_objects(column->type);
 	name_reader_install(&column->read, column->type, context);
 	old_context = MemoryContextSwitchTo(context);
@@ -450,6 +477,14 @@ put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
 		pq_sendbyte(buffer, WRITESET_COLUMN_NULL);
 		return;
 	}
+	if (column->late_send != NULL && log_format_in_force() >= LOG_FORMAT_LATE_BINARY_FORMS)
+	{
+		bytea	   *bytes = DatumGetByteaP(DirectFunctionCall1(column->late_send, slot->tts_values[i]));
+
+		pq_sendbyte(buffer, WRITESET_COLUMN_BINARY);
+		put_bytes(buffer, VARDATA(bytes), VARSIZE(bytes) - VARHDRSZ);
+		return;
+	}
 	if (column->as_text)
 	{
 		put_text(buffer, column, slot->tts_values[i]);
@@ -466,7 +501,7 @@ put_column(StringInfo buffer, ColumnCodec *column, TupleTableSlot *slot)
 	}
 }
 
-static void check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 length);
+static void check_readable(Relation relation, ColumnCodec *column, bool is_text, char *bytes, uint32 length);
 
 /* Its format and length stand before the value. */
 static void
@@ -475,7 +510,8 @@ check_column(StringInfo buffer, int start, Relation relation, ColumnCodec *colum
 	int			value = start + 1 + (int) sizeof(uint32);
 
 	if (buffer->len >= value && value_may_be_refused(column->doubt, buffer->data + value, buffer->len - value))
-		check_readable(relation, column, buffer->data + value, buffer->len - value);
+		check_readable(relation, column, buffer->data[start] != WRITESET_COLUMN_BINARY,
+					   buffer->data + value, buffer->len - value);
 }
 
 /*
@@ -503,7 +539,7 @@ put_compressed(StringInfo buffer, Relation relation, ColumnCodec *column, TupleT
 	if (column->type == JSONBOID)
 		is_sent = stored_jsonb_is_valid(plain, &length);
 	else if (value_may_be_refused(column->doubt, VARDATA(plain), (uint32) length))
-		check_readable(relation, column, VARDATA(plain), (uint32) length);
+		check_readable(relation, column, false, VARDATA(plain), (uint32) length);
 	is_sent &= *plain_bytes + length <= MOST_COMPRESSED_BYTES;
 	if (is_sent)
 	{
@@ -803,16 +839,25 @@ report_mismatch(Relation relation, AttrNumber attribute, const char *what)
 
 /* `bytes` has one byte to spare; receive functions of containers rely on a zero there, as text input does. */
 static Datum
-read_value(Relation relation, ColumnCodec *column, char *bytes, uint32 length)
+read_value(Relation relation, ColumnCodec *column, bool is_text, char *bytes, uint32 length)
 {
 	char		saved = bytes[length];
 	Datum		value;
 
 	bytes[length] = '\0';
-	if (column->as_text)
+	if (is_text)
 	{
+		Oid			input;
+		Oid			parameter;
+
 		(void) pg_verifymbstr(bytes, length, false);
-		value = InputFunctionCall(&column->read, bytes, column->read_parameter, -1);
+		if (column->as_text)
+			value = InputFunctionCall(&column->read, bytes, column->read_parameter, -1);
+		else
+		{
+			getTypeInputInfo(column->type, &input, &parameter);
+			value = OidInputFunctionCall(input, bytes, parameter, -1);
+		}
 	}
 	else
 	{
@@ -822,7 +867,9 @@ read_value(Relation relation, ColumnCodec *column, char *bytes, uint32 length)
 		source.len = length;
 		source.maxlen = length + 1;
 		source.cursor = 0;
-		value = ReceiveFunctionCall(&column->read, &source, column->read_parameter, -1);
+		Assert(!column->as_text || column->late_receive != NULL);
+		value = column->as_text ? DirectFunctionCall1(column->late_receive, PointerGetDatum(&source)) :
+			ReceiveFunctionCall(&column->read, &source, column->read_parameter, -1);
 		if (source.cursor != source.len)
 			report_mismatch(relation, column->attribute, "Bytes are left after reading the value in its binary form.");
 	}
@@ -848,7 +895,7 @@ explain_reading_back(void *argument)
 
 /* The other nodes would stand still at the error.  Checks of domains were done when the value was made, with the settings of the session. */
 static void
-check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 length)
+check_readable(Relation relation, ColumnCodec *column, bool is_text, char *bytes, uint32 length)
 {
 	ReadingBack reading = {relation, column};
 	ErrorContextCallback on_error = {error_context_stack, explain_reading_back, &reading};
@@ -858,7 +905,7 @@ check_readable(Relation relation, ColumnCodec *column, char *bytes, uint32 lengt
 	PG_TRY();
 	{
 		catalog_values_check(column->type, bytes, length);
-		(void) read_value(relation, column, bytes, length);
+		(void) read_value(relation, column, is_text, bytes, length);
 	}
 	PG_FINALLY();
 	{
@@ -881,7 +928,7 @@ read_compressed(WriteSetReader *reader, Relation relation, ColumnCodec *column, 
 		report_mismatch(relation, column->attribute, "The column's type is not replicated in compressed form.");
 	plain = compressed_value_read(writeset_take(reader, length), length, &compressed);
 	if (column->type != JSONBOID)
-		pfree(DatumGetPointer(read_value(relation, column, VARDATA(plain), VARSIZE(plain) - VARHDRSZ)));
+		pfree(DatumGetPointer(read_value(relation, column, false, VARDATA(plain), VARSIZE(plain) - VARHDRSZ)));
 	else if (!stored_jsonb_is_valid(plain, &text_length))
 		writeset_malformed("invalid compressed jsonb value");
 	if (compressed == NULL || is_key)
@@ -912,8 +959,11 @@ read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, Tupl
 		slot->tts_isnull[i] = false;
 		return;
 	}
+
+	/* Every type has an input function, but an older version of its extension may have no other. */
 	if (format == WRITESET_COLUMN_STORED_XML ? column->type != XMLOID :
-		(format == WRITESET_COLUMN_TEXT) != column->as_text)
+		format == WRITESET_COLUMN_TEXT ? !column->as_text && column->type < FirstNormalObjectId :
+		column->as_text && column->late_receive == NULL)
 		report_mismatch(relation, column->attribute, "The column's type has a different transfer format on this node.");
 	length = writeset_read_u32(reader);
 	if (domains_are_trusted && column->domains != NIL)
@@ -922,7 +972,8 @@ read_column(WriteSetReader *reader, Relation relation, ColumnCodec *column, Tupl
 	/* Looking up a name takes no lock, and a streaming worker's transaction may predate a rename. */
 	if (column->names_objects)
 		AcceptInvalidationMessages();
-	slot->tts_values[i] = read_value(relation, column, writeset_take(reader, length), length);
+	slot->tts_values[i] = read_value(relation, column, format != WRITESET_COLUMN_BINARY,
+									 writeset_take(reader, length), length);
 	slot->tts_isnull[i] = false;
 }
 

@@ -32,6 +32,7 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
+#include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/id_set.h"
 #include "base/util/own_locks.h"
@@ -73,6 +74,7 @@ static KeyList epochs;
 static KeyList encoded;
 static uint32 merge_at_count = 0;	/* grows if there are so many savepoints that merging leaves much */
 static IdSet noted_tables;
+static IdSet tables_with_extension_keys;
 static bool all_noted = false;
 static bool changes_schema = false;
 
@@ -283,6 +285,12 @@ certified_keys_add_versioned_lock(uint64 hash, CertifierMode mode, uint64 table_
 }
 
 void
+certified_keys_note_extension_key(uint64 table_id)
+{
+	(void) id_set_add(&tables_with_extension_keys, table_id);
+}
+
+void
 certified_keys_lower_base(uint64 base)
 {
 	locks.keys[locks.count - 1].base = Min(locks.keys[locks.count - 1].base, base);
@@ -436,6 +444,7 @@ certified_keys_reset(void)
 	memset(&epochs, 0, sizeof(epochs));
 	memset(&encoded, 0, sizeof(encoded));
 	memset(&noted_tables, 0, sizeof(noted_tables));
+	memset(&tables_with_extension_keys, 0, sizeof(tables_with_extension_keys));
 	all_noted = changes_schema = names_role = changes_role = false;
 	name_level = name_change_level = 0;
 }
@@ -647,6 +656,35 @@ gather_reads(void)
 	}
 }
 
+/*
+ * Release 1.5 has other hashes for the keys of an extension's type, but lists their table as we do.
+ * So the table stands for such a key whenever an entry of that release may follow the key's base.
+ * The log format was raised no later than at the index of the configuration in force.
+ */
+static void
+widen_extension_keys(void)
+{
+	NodeStatus	status;
+
+	if (tables_with_extension_keys.count == 0)
+		return;
+	shmem_get_status(&status);
+	for (CertifiedKey *key = encoded.keys; key < encoded.keys + encoded.count; key++)
+	{
+		if (status.log_format >= LOG_FORMAT_EXTENSION_KEYS && key->base >= status.config_index)
+			continue;
+		for (int i = 0; i < tables_with_extension_keys.count && OidIsValid(key->index); i++)
+			if (tables_with_extension_keys.ids[i] == key->table_id)
+			{
+				bool		is_read = key->mode == CERTIFIER_READ;
+
+				make_table_key(key);
+				if (is_read)
+					key->mode = CERTIFIER_TABLE_READ;
+			}
+	}
+}
+
 static void
 add_names_key(uint64 hash, CertifierMode mode)
 {
@@ -747,8 +785,9 @@ certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
 	if (changes_schema)
 		certified_keys_add_lock(SCHEMA_KEY, CERTIFIER_TABLE_EXCLUSIVE, 0, InvalidOid, InvalidOid, NULL);
 	gather_locks();
-	gather_versions();
 	gather_reads();
+	widen_extension_keys();
+	gather_versions();
 	gather_names();
 	gather_epochs();
 	if (encoded.count > 0)

@@ -42,6 +42,9 @@ extern void certified_keys_add_lock(uint64 hash, CertifierMode mode, uint64 tabl
 extern void certified_keys_add_versioned_lock(uint64 hash, CertifierMode mode, uint64 table_id, Oid relid, Oid index, ItemPointer row,
 											  const VersionedKeys *versioned);
 
+/* A key of this table has an extension's type, which release 1.5 hashes in another way. */
+extern void certified_keys_note_extension_key(uint64 table_id);
+
 /* What was added last is no lock yet: nothing behind that index is known to have been seen. */
 extern void certified_keys_lower_base(uint64 base);
 

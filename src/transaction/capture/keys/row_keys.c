@@ -13,6 +13,11 @@
  * PostgreSQL's locks keep apart, do not conflict on it (log/entries/certifier.h), and it conflicts with whatever another node lists for that table, so the write
  * mode may change at any time.  An exclusion constraint has no equal keys at all, so it always stands for the whole table.
  *
+ * The versions of an extension differ in the hash functions that they have, and each server updates
+ * them when it likes.  So a key of an extension's type is hashed by the standard 32-bit function,
+ * which old versions have too, and which hash indexes keep from ever changing.  A server that has
+ * none lists the whole table in any write mode, which conflicts with any hash of another server.
+ *
  * Texts that a nondeterministic collation takes for equal have one hash only by the same version of the collation, and an upgrade of the operating system
  * changes that on one node after the other.  So such keys are listed with the version (certified_keys.c).
  *
@@ -45,6 +50,7 @@
 #include "base/catalog/invalid_indexes.h"
 #include "base/node/shmem.h"
 #include "base/util/as_other_node.h"
+#include "base/util/c_functions.h"
 #include "base/util/compat.h"
 #include "base/util/relation_cache.h"
 #include "ipc/proposals/turn.h"
@@ -64,8 +70,9 @@ typedef struct KeyColumn
 {
 	AttrNumber	attribute;		/* 0: an expression */
 	Oid			collation;
-	bool		is_enum;
-	FmgrInfo	function;		/* extended hash function, or the enum's output function */
+	bool		is_hashed_as_text;
+	bool		is_of_extension;	/* its hash function may exist on some servers only */
+	FmgrInfo	function;		/* a hash function, or the output function */
 } KeyColumn;
 
 typedef struct UniqueKey
@@ -76,6 +83,7 @@ typedef struct UniqueKey
 	bool		is_unique;
 	bool		is_exclusion;	/* a key WITHOUT OVERLAPS is both */
 	bool		can_be_hashed;
+	bool		is_of_extension;	/* some column is */
 	bool		shares_seed;	/* with another index of the table: see invariant 2 */
 	bool		nulls_not_distinct;
 	bool		is_deferrable;	/* whoever inserts a value does not wait for another one who has it, until his commit */
@@ -121,23 +129,35 @@ find_hash_function(KeyColumn *column, Oid column_type, Oid family, Oid operator_
 	Oid			base_type = getBaseType(column_type);
 	Oid			type = IsPolymorphicType(operator_type) ? base_type : operator_type;
 	Oid			equality = get_opfamily_member(family, operator_type, operator_type, BTEqualStrategyNumber);
+	Oid			comparison = get_opfamily_proc(family, operator_type, operator_type, BTORDER_PROC);
+	bool		is_enum = get_typtype(base_type) == TYPTYPE_ENUM;
 	TypeCacheEntry *entry;
-	Oid			output_function;
+	Oid			function;
 	bool		is_varlena;
 
-	column->is_enum = get_typtype(base_type) == TYPTYPE_ENUM;
-	if (column->is_enum)
+	column->is_of_extension = base_type >= FirstNormalObjectId && !is_enum;
+
+	/* ltree has no hash function before version 1.3, but equal paths have the same text. */
+	column->is_hashed_as_text = is_enum || c_function_is(comparison, "ltree_cmp");
+	if (column->is_hashed_as_text)
 	{
-		getTypeOutputInfo(base_type, &output_function, &is_varlena);
-		fmgr_info_cxt(output_function, &column->function, context);
+		getTypeOutputInfo(base_type, &function, &is_varlena);
+		fmgr_info_cxt(function, &column->function, context);
 		return true;
 	}
 	if (writeset_type_travels_as_text(base_type))
 		return false;
-	entry = lookup_type_cache(type, TYPECACHE_EQ_OPR | TYPECACHE_HASH_EXTENDED_PROC);
-	if (!OidIsValid(entry->hash_extended_proc) || entry->eq_opr != equality)
+	entry = lookup_type_cache(type, TYPECACHE_EQ_OPR | TYPECACHE_HASH_PROC | TYPECACHE_HASH_EXTENDED_PROC);
+	function = column->is_of_extension ? entry->hash_proc : entry->hash_extended_proc;
+	if (!OidIsValid(function) || entry->eq_opr != equality)
 		return false;
-	fmgr_info_cxt(entry->hash_extended_proc, &column->function, context);
+	if (function >= FirstNormalObjectId && !column->is_of_extension)
+	{
+		/* A server that has not added this function to the built-in type lists a coarse key. */
+		column->is_of_extension = true;
+		return false;
+	}
+	fmgr_info_cxt(function, &column->function, context);
 	return true;
 }
 
@@ -221,6 +241,7 @@ build_key(UniqueKey *key, Relation relation, Relation index, MemoryContext conte
 							 column->attribute != 0 ? column->attribute - 1 : i)->atttypid;
 		if (!find_hash_function(column, type, index->rd_opfamily[i], index->rd_opcintype[i], context))
 			key->can_be_hashed = false;
+		key->is_of_extension |= column->is_of_extension;
 		note_version(key, column, type);
 	}
 	if (!key->can_be_hashed)
@@ -354,7 +375,9 @@ hash_of_value(KeyColumn *column, Datum value)
 	char	   *label;
 	uint64		hash;
 
-	if (!column->is_enum)
+	if (!column->is_hashed_as_text && column->is_of_extension)
+		return hash_of_number(DatumGetUInt32(FunctionCall1Coll(&column->function, column->collation, value)));
+	if (!column->is_hashed_as_text)
 		return DatumGetUInt64(FunctionCall2Coll(&column->function, column->collation, value, Int64GetDatum(0)));
 	label = OutputFunctionCall(&column->function, value);
 	hash = hash_bytes_extended((unsigned char *) label, strlen(label), 0);
@@ -442,7 +465,10 @@ add_table_lock(Relation relation, uint64 table_id, CertifierMode mode)
 static void
 add_lock(const UniqueKey *key, Relation relation, uint64 table_id, TupleTableSlot *row, uint64 hash, CertifierMode mode)
 {
-	if (key->is_exclusion || ((!key->can_be_hashed || key->shares_seed) && writer_is_single_primary()))
+	if (key->is_of_extension)
+		certified_keys_note_extension_key(table_id);
+	if (key->is_exclusion || (key->is_of_extension && !key->can_be_hashed) ||
+		((!key->can_be_hashed || key->shares_seed) && writer_is_single_primary()))
 		add_table_lock(relation, table_id, mode);
 	else
 		certified_keys_add_versioned_lock(hash, mode, table_id, RelationGetRelid(relation), key->index, &row->tts_tid,
@@ -531,7 +557,8 @@ row_keys_add_update(Relation relation, uint64 table_id, TupleTableSlot *old_row,
 		bool		had_key = hash_of_key(key, table_id, old_row, &old_hash);
 		bool		has_key = hash_of_key(key, table_id, new_row, &new_hash);
 		bool		is_same = is_same_image(key, relation, old_row, new_row);
-		bool		is_changed = had_key != has_key || (had_key && (old_hash != new_hash || (!key->can_be_hashed && !is_same)));
+		bool		has_full_hash = key->can_be_hashed && !key->is_of_extension;
+		bool		is_changed = had_key != has_key || (had_key && (old_hash != new_hash || (!has_full_hash && !is_same)));
 
 		if (!is_same && key->is_plain && key->is_unique)
 			mode = CERTIFIER_UPDATE;
@@ -565,5 +592,7 @@ row_keys_primary_hash(Relation relation, uint64 table_id, Oid index, const Datum
 	UniqueKey  *key = &table->keys[0];
 	bool		nulls[INDEX_MAX_KEYS] = {false};
 
+	if (table->has_primary && key->is_of_extension)
+		certified_keys_note_extension_key(table_id);
 	return table->has_primary && key->index == index && key->can_be_hashed && key->versioned.hash == 0 && hash_of_values(key, table_id, values, nulls, hash);
 }
