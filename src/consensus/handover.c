@@ -57,7 +57,7 @@ may_have_more_problems(const NodeReport *report, const NodeProblems *own)
 {
 	NodeProblems problems = {.kinds = report->problems.kinds};
 
-	if (report->checks_itself && report->digest.count == 0)
+	if (report->digest.count == 0)
 		return true;
 	problems.kinds |= config_digest_differences(&report->digest);
 	return problems_rank(&problems) > problems_rank(own);

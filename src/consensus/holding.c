@@ -20,7 +20,6 @@
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "consensus/holding.h"
 #include "consensus/log_limits.h"
 #include "consensus/worker_internal.h"
@@ -129,8 +128,6 @@ holding_change(MemberConfig *config, const MemberChange *change)
 {
 	LogHold    *hold;
 
-	if (config->log_format < LOG_FORMAT_HOLDS)
-		return false;
 	if (change->kind == MEMBER_RELEASE_LOG)
 	{
 		hold = log_holds_find(&config->holds, change->node_name);
@@ -152,7 +149,7 @@ holding_add_member(MemberConfig *config, const MemberConfigItem *member)
 {
 	LogHold    *hold;
 
-	if (config->log_format < LOG_FORMAT_HOLDS || member->is_witness)
+	if (member->is_witness)
 		return;
 	hold = find_or_begin(&config->holds, member->node_name, chosen_log_first_held());
 	if (hold == NULL)
@@ -257,8 +254,7 @@ holding_run(const PaxosStatus *status)
 	MemberConfig config;
 	bool		is_changed = false;
 
-	if (status->role != PAXOS_LEADER || !status->leader_is_ready || status->config_is_pending ||
-		worker.config.log_format < LOG_FORMAT_HOLDS)
+	if (status->role != PAXOS_LEADER || !status->leader_is_ready || status->config_is_pending)
 		return;
 	config = worker.config;
 	for (int i = 0; i < config.holds.count; i++)

@@ -22,7 +22,7 @@ extern void holding_publish(void);
 
 /* ---- on the leader, for a configuration that is about to be proposed ---- */
 
-/* MEMBER_HOLD_LOG or MEMBER_RELEASE_LOG.  False: there is no room, or the log format is too old. */
+/* MEMBER_HOLD_LOG or MEMBER_RELEASE_LOG.  False: there is no room. */
 extern bool holding_change(MemberConfig *config, const MemberChange *change);
 
 /* Holds the log for a member that has to catch up from far behind. */

@@ -3,7 +3,7 @@
  *	  Keeps failover short: some replica stays close to the writer, and that one takes over.
  *
  * The decisions are made by flow_rule.c and successor_rule.c.  This file gives them the nodes'
- * reports, and carries the decisions out.  Older releases report no problems.
+ * reports, and carries the decisions out.
  *
  * Process: consensus worker.  Locks: those of known_nodes.h and flow_control.h.
  */
@@ -25,15 +25,7 @@
 
 #define READ_HANGS_MS 3000		/* longer than the default of quorum.lock_grace_period */
 #define RETREAT_AFTER_MS 2000	/* disks tend to fill together: let the others notice theirs */
-#define RETREAT_UNPROVEN_MS 10000	/* to a node of an older release that gives no evidence */
 #define LOG_INTERVAL_MS 60000
-
-/* The problem that keeps this leader from serving. */
-typedef struct Obstacle
-{
-	int			kind;
-	uint64		lasted_ms;
-} Obstacle;
 
 typedef struct MemberFlow
 {
@@ -214,29 +206,9 @@ successors_control_flow(const PaxosStatus *status)
 
 /* ---- who leads ---- */
 
-/* Would the node do better than this leader, which has had that problem for so long? */
-static bool
-would_do_better(const NodeReport *report, const Obstacle *obstacle)
-{
-	if (report->proof != PROOF_UNSUPPORTED)
-		return report->proof == PROOF_GIVEN;
-
-	/* Before release 1.3, a node that had the same problem would not say so. */
-	if (obstacle->kind != PROBLEM_CANNOT_COMMIT)
-		return report->checks_itself;
-
-	/*
-	 * An older release runs no probe, so its journal is the only evidence.  Without recent syncs there
-	 * is none, and none may come, because the clients can be stuck before their COMMIT.
-	 */
-	if (report->journal_sync_us == 0)
-		return obstacle->lasted_ms >= RETREAT_UNPROVEN_MS;
-	return report->journal_sync_us <= PROBE_PROMPT_MS * 1000;
-}
-
-/* With an obstacle, the result has only the nodes that would do better. */
+/* With needs_proof, the result has only the nodes that have shown that they can commit. */
 static Succession
-look_at(const PaxosStatus *status, const Obstacle *obstacle)
+look_at(const PaxosStatus *status, bool needs_proof)
 {
 	static Successor others[PAXOS_MAX_MEMBERS];
 	NodeProblems problems;
@@ -259,7 +231,7 @@ look_at(const PaxosStatus *status, const Obstacle *obstacle)
 
 		if (!peer->link_up || !could_lead(member_config_find(&worker.config, peer->node_id)) ||
 			!find_report(peer->node_id, &node) ||
-			(obstacle != NULL && !would_do_better(&node.report, obstacle)))
+			(needs_proof && node.report.proof != PROOF_GIVEN))
 			continue;
 		verdict = node_readiness(&node.report);
 		others[now.other_count++] = (Successor) {
@@ -277,7 +249,7 @@ look_at(const PaxosStatus *status, const Obstacle *obstacle)
 static Succession
 look_around(const PaxosStatus *status)
 {
-	return look_at(status, NULL);
+	return look_at(status, false);
 }
 
 /*
@@ -320,7 +292,7 @@ successors_switch_over(const PaxosStatus *status)
 
 /* An election needs the journals of a majority.  Without them, this leader at least serves reads. */
 static bool
-successor_could_be_elected(const PaxosStatus *status, const Obstacle *obstacle)
+successor_could_be_elected(const PaxosStatus *status)
 {
 	uint32		count = 0;
 
@@ -332,7 +304,7 @@ successor_could_be_elected(const PaxosStatus *status, const Obstacle *obstacle)
 
 		count += status->peers[p].is_voter && status->peers[p].link_up &&
 			known_nodes_find(status->peers[p].node_id, &node) && known_node_is_fresh(&node) &&
-			would_do_better(&node.report, obstacle);
+			node.report.proof == PROOF_GIVEN;
 	}
 	return count >= status->quorum_size;
 }
@@ -344,25 +316,24 @@ successors_retreat(const PaxosStatus *status)
 	static uint64 served_ms = 0;	/* when this node last could serve, or did not lead */
 	static bool has_tried = false;	/* to switch over, since then */
 	NodeProblems problems;
-	Obstacle	obstacle;
+	int			obstacle;		/* the ProblemKind that keeps this leader from serving */
 	Succession	now;
 	uint32		target_id;
 	char		node_name[NAMEDATALEN];
 
 	node_problems_get(&problems);
-	obstacle.kind = problems_find_obstacle(&problems);
-	if (obstacle.kind < 0 || status->role != PAXOS_LEADER)
+	obstacle = problems_find_obstacle(&problems);
+	if (obstacle < 0 || status->role != PAXOS_LEADER)
 	{
 		served_ms = worker_now_ms();
 		has_tried = false;
 		return;
 	}
-	obstacle.lasted_ms = worker_now_ms() - served_ms;
-	if (obstacle.lasted_ms < RETREAT_AFTER_MS || status->transfer_to != 0 ||
+	if (worker_now_ms() - served_ms < RETREAT_AFTER_MS || status->transfer_to != 0 ||
 		(!commit_watch_is_stalled() && (!status->leader_is_ready || status->config_is_pending)) ||
-		!successor_could_be_elected(status, &obstacle))
+		!successor_could_be_elected(status))
 		return;
-	now = look_at(status, &obstacle);
+	now = look_at(status, true);
 	target_id = successor_rule_retreat(&retreat, &now);
 	if (target_id == 0)
 		return;
@@ -377,9 +348,9 @@ successors_retreat(const PaxosStatus *status)
 		shmem_member_name(target_id, node_name, sizeof(node_name));
 		ereport(LOG,
 				(errmsg("switching over to node \"%s\", because this node %s",
-						node_name, problem_kinds[obstacle.kind].text),
-				 errdetail("The check found that %s.", problems.details[obstacle.kind]),
-				 errhint("%s", problem_kinds[obstacle.kind].remedy)));
+						node_name, problem_kinds[obstacle].text),
+				 errdetail("The check found that %s.", problems.details[obstacle]),
+				 errhint("%s", problem_kinds[obstacle].remedy)));
 	}
 	else if (commit_watch_is_stalled())
 	{

@@ -106,14 +106,12 @@ sub _nodes_behind
 	} @nodes;
 }
 
-# A node of release 1.1 does not have the function, and is "skipped" by the others.
 sub _different_definitions
 {
 	my ($first, @others) = @_;
-	return () if _ask($first, q{SELECT to_regproc('quorum.verify_schema') IS NULL}) eq 't';
 	my $names = join(', ', map { _ask($_, 'SELECT quote_literal(node_name) FROM quorum.status') } @others);
 	return _ask($first, qq{SELECT * FROM quorum.verify_schema()
-		WHERE node_name IN ($names) AND outcome NOT IN ('equal', 'skipped') LIMIT 20}) || ();
+		WHERE node_name IN ($names) AND outcome <> 'equal' LIMIT 20}) || ();
 }
 
 # A table that cannot be read, such as an unpopulated materialized view, must fail alike on all nodes.

@@ -76,8 +76,8 @@ find_predecessor(const NodeStatus *status, const char *node_name, const char *co
 }
 
 /*
- * Tried from here, the leader: does the conninfo lead to the instance that asks, may we talk to it as a peer, and does its build understand the log?  A
- * build of the first release lacks the setting.
+ * Tried from here, the leader: does the conninfo lead to the instance that asks, may we talk to it as a peer, and does its build understand the log?
+ * Release 1.0 lacks the setting, and is refused like any other that is too old.
  */
 static void
 check_joiner(const char *node_name, const char *conninfo, const char *instance_id, int *log_format)
@@ -175,12 +175,6 @@ propose_joiner(const char *node_name, const char *conninfo, bool as_voter, bool 
 	return config_slot;
 }
 
-static void
-check_format_for_witness(void)
-{
-	require_log_format(LOG_FORMAT_WITNESS, "does not support witnesses");
-}
-
 static Datum
 take_in(FunctionCallInfo fcinfo, bool as_voter, bool is_witness)
 {
@@ -198,8 +192,6 @@ take_in(FunctionCallInfo fcinfo, bool as_voter, bool is_witness)
 	require_membership(&identity);
 	gate_check_may_write();
 	require_leadership();
-	if (is_witness)
-		check_format_for_witness();
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
 	adoption_refuse_join_if_unfinished();

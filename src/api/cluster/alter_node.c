@@ -142,14 +142,11 @@ try_from(const MemberState *other, const MemberState *member)
 				 errdetail_internal("%s", why_not)));
 		return;
 	}
-	if (peer_extension_is_at_least(peer, "1.3"))
-	{
-		answer = peer_query(peer, "SELECT quorum.try_link($1, $2), EXISTS (SELECT FROM quorum.nodes"
-							" WHERE node_name = $1 AND link_state = 'up')", 2, parameters);
-		if (answer->rows[0][0] != NULL)
-			report_failed_trial(strcmp(answer->rows[0][1], "t") == 0, other->node_name, member,
-								answer->rows[0][0]);
-	}
+	answer = peer_query(peer, "SELECT quorum.try_link($1, $2), EXISTS (SELECT FROM quorum.nodes"
+						" WHERE node_name = $1 AND link_state = 'up')", 2, parameters);
+	if (answer->rows[0][0] != NULL)
+		report_failed_trial(strcmp(answer->rows[0][1], "t") == 0, other->node_name, member,
+							answer->rows[0][0]);
 	peer_close(peer);
 }
 

@@ -80,16 +80,14 @@ first_log_index(void)
 	return (position / LOG_INDEX_GAP + 2) * LOG_INDEX_GAP;
 }
 
-/* The default of the argument is 'unchanged' from extension 1.2 on, and 'any' before. */
 static WritesMode
 choose_write_mode(const char *argument)
 {
-	char	   *recorded = NULL;
+	char	   *recorded;
 
 	if (strcmp(argument, "unchanged") != 0)
 		return writes_mode_of(argument);
-	if (internal_query_value("SELECT to_regclass('quorum.write_mode')", 0, NULL, NULL) != NULL)
-		recorded = internal_query_value("SELECT writes FROM quorum.write_mode", 0, NULL, NULL);
+	recorded = internal_query_value("SELECT writes FROM quorum.write_mode", 0, NULL, NULL);
 	if (recorded != NULL)
 		return writes_mode_of(recorded);
 	ereport(WARNING,

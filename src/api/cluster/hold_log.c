@@ -16,7 +16,6 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "base/catalog/instance.h"
-#include "base/node/log_format.h"
 #include "base/node/member_change.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/turn.h"
@@ -60,7 +59,6 @@ propose_change(const void *argument)
 	gate_check_may_write();
 	if (gate_propose_member_change(change) != 0 || change->kind == MEMBER_RELEASE_LOG)
 		return;
-	require_log_format(LOG_FORMAT_HOLDS, "cannot hold the log");
 	ereport(ERROR,
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 			 errmsg("cannot hold the log for more than %d nodes", MAX_LOG_HOLDS),

@@ -102,8 +102,6 @@ ask_number(PeerConnection *leader, const char *query)
 static uint64
 adoption_index_of(PeerConnection *leader)
 {
-	if (ask_number(leader, "SELECT pg_catalog.to_regclass('quorum.adoption')::pg_catalog.oid") == 0)
-		return 0;
 	return ask_number(leader, "SELECT after_index FROM quorum.adoption");
 }
 

@@ -41,12 +41,9 @@ check_link_back(const char *name, const char *address, const char *own_name, con
 	PeerConnection *peer = peer_connect(address, NULL, psprintf("node \"%s\"", name), NULL);
 	const char *why = NULL;
 
-	if (peer_extension_is_at_least(peer, "1.5"))
-	{
-		if (stores_password)
-			(void) peer_query(peer, "SELECT quorum.allow_peer($1)", 1, parameters);
-		why = peer_query(peer, "SELECT quorum.try_link($2, $1)", 2, parameters)->rows[0][0];
-	}
+	if (stores_password)
+		(void) peer_query(peer, "SELECT quorum.allow_peer($1)", 1, parameters);
+	why = peer_query(peer, "SELECT quorum.try_link($2, $1)", 2, parameters)->rows[0][0];
 	peer_close(peer);
 	if (why != NULL)
 		refuse_link(name, own_name, own_conninfo, why, false);

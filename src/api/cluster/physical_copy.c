@@ -71,7 +71,7 @@ refuse_subscriptions(void)
 		return;
 	names = registry_query("SELECT subname FROM pg_subscription AS s"
 						   " WHERE s.subenabled AND " IN_THIS_DATABASE " AND NOT %s LIMIT 1",
-						   registry_is_installed() ? IS_COPY : "false");
+						   IS_COPY);
 	if (names.row_count > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -156,15 +156,12 @@ physical_copy_position(void)
 	return position_without_log(GetActiveSnapshot());
 }
 
-/* False: the leader's extension is older than 1.2. */
-static bool
+static void
 ask_for_log(PeerConnection *leader, LeaderLog *log)
 {
 	const char *position = psprintf(UINT64_FORMAT, physical_copy_position());
 	char	  **row;
 
-	if (!peer_extension_is_at_least(leader, "1.2"))
-		return false;
 	row = peer_query(leader, "SELECT * FROM quorum.log_lineage($1)", 1, &position)->rows[0];
 	if (row[0] == NULL)
 		ereport(ERROR,
@@ -177,7 +174,6 @@ ask_for_log(PeerConnection *leader, LeaderLog *log)
 	log->first_held_index = strtou64(row[3], NULL, 10);
 	log->chosen_index = strtou64(row[4], NULL, 10);
 	log->lineage.node_id = (uint32) strtou64(row[5], NULL, 10);
-	return true;
 }
 
 /* For a copy of the leader itself, as every copy of a sole voter is.  See base/catalog/lineage.h. */
@@ -205,8 +201,9 @@ physical_copy_check_lineage(PeerConnection *leader)
 	Lineage		own;
 	LeaderLog	log;
 
-	if (!lineage_of_database(&own) || !ask_for_log(leader, &log))
+	if (!lineage_of_database(&own))
 		return false;
+	ask_for_log(leader, &log);
 	if (own.cluster_id != log.lineage.cluster_id)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -366,7 +363,8 @@ physical_copy_fetch_log_state(PeerConnection *leader, const char *node_name, boo
 	LeaderLog	log;
 	bytea	   *log_state = NULL;
 
-	if (!ask_for_log(leader, &log) || log.copy_index == 0)
+	ask_for_log(leader, &log);
+	if (log.copy_index == 0)
 		return NULL;
 
 	/* A new leader may not have learned the end of the log yet, so the caller retries for a while. */

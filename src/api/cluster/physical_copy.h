@@ -24,7 +24,7 @@ extern void physical_copy_check_inheritance(void);
 extern uint64 physical_copy_position(void);
 
 /*
- * True: the copy is of the leader's cluster and generation.  False: one side is too old to record
+ * True: the copy is of the leader's cluster and generation.  False: the copy does not record
  * that.  Raises 55000 if it is of another, or from a history that the leader has lost.
  */
 extern bool physical_copy_check_lineage(PeerConnection *leader);

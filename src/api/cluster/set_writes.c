@@ -23,7 +23,6 @@
 #include "api/cluster/set_writes.h"
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/wait.h"
@@ -86,7 +85,6 @@ request_writes_here(uint32 writes)
 	set_writes_check_mode(change.writes);
 	require_leadership();
 	gate_check_may_write();
-	require_log_format(LOG_FORMAT_ONE_WRITER, "does not support single-primary mode");
 	(void) gate_propose_member_change(&change);
 }
 

@@ -25,7 +25,6 @@
 #include "api/cluster/membership.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/turn.h"
@@ -184,11 +183,6 @@ check_entry(uint64 index, LogItem *item)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("apply has not stopped at log index " UINT64_FORMAT " on this node", index),
 				 errdetail("Apply has stopped at log index " UINT64_FORMAT ".", turn_applied_index() + 1)));
-	if (log_format_in_force() < LOG_FORMAT_SKIPPING)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("the cluster's log format does not support skipping entries"),
-				 errhint("Upgrade all nodes; see log_format in quorum.status.")));
 	chosen_log_read_item(index, item);
 }
 

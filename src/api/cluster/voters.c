@@ -48,12 +48,6 @@ PG_FUNCTION_INFO_V1(quorum_request_voters);
 
 /* ---- on both sides ---- */
 
-static void
-check_log_format(void)
-{
-	require_log_format(LOG_FORMAT_VOTERS, "cannot promote or demote nodes");
-}
-
 static int
 array_elements(ArrayType *array, Oid type, Datum **elements)
 {
@@ -305,7 +299,7 @@ change_on_leader(const void *argument)
 
 	require_leadership();
 	gate_check_may_write();
-	check_log_format();
+	require_started_node();
 	shmem_get_status(status);
 	if (change->as_voter)
 		require_fit_learners(status, change);
@@ -401,7 +395,7 @@ set_voters(const Datum *names, int count, bool as_voter)
 
 	require_membership(&identity);
 	gate_check_may_write();
-	check_log_format();
+	require_started_node();
 	shmem_get_status(status);
 	for (int i = 0; i < count; i++)
 	{

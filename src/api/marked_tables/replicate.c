@@ -8,15 +8,8 @@
  * What replicate() does: it checks, here and on every member that can be reached.  Then the table's definition, its rows and its activation are changes of the
  * caller's transaction like any others, and so are the triggers here.  An interruption leaves nothing.
  *
- * From log format 6 and extension 1.4 on, tables are marked together, and other nodes may have copies with rows (marking_check.h).  Before that, and for
- * the extension's own tables, each table is marked by itself and its copies must be empty.
- *
- * Before log format 3, in order, and what an interruption leaves
- *	 1. the same checks; nothing
- *	 2. TABLE_CREATE, TABLE_ROWS as entries of their own; an error takes them back by one more entry; if that cannot be,
- *		the table stays in state copying on all nodes, until the next replicate() replaces the copies or unreplicate() drops them
- *	 3. triggers here, and ACTIVATE in the write set of the caller's transaction; both take effect with its commit, or the state
- *		is that of 2
+ * Tables are marked together, and other nodes may have copies with rows (marking_check.h).  Each of the
+ * extension's own tables is marked by itself, and its copies must be empty.
  *
  * Locks: SHARE ROW EXCLUSIVE on the table (ACCESS EXCLUSIVE when it is taken out); what it needs, here and on the other nodes (api/marked_tables/table_needs.h).
  */
@@ -45,7 +38,6 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
 #include "base/catalog/suspended_tables.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
@@ -285,37 +277,6 @@ reach_members(const List *logins, bool for_our_table)
 	return nodes;
 }
 
-/* The first of the nodes whose extension is older, or NULL.  quorum.check_marking() came with 1.4. */
-static const PeerCall *
-node_with_old_extension(const List *nodes, const char *version)
-{
-	ListCell   *cell;
-
-	held_peers_query(nodes, peer_receive, EXTENSION_IS_AT_LEAST_QUERY, 1, &version);
-	foreach(cell, nodes)
-		if (((PeerCall *) lfirst(cell))->answer->row_count == 0)
-			return lfirst(cell);
-	return NULL;
-}
-
-static void
-require_extension(const List *nodes, const char *version, const char *function)
-{
-	const PeerCall *old_node = node_with_old_extension(nodes, version);
-
-	if (old_node != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the extension on node \"%s\" is too old for %s", old_node->member->node_name, function),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node.")));
-}
-
-void
-require_extension_on_members(const char *version, const char *function)
-{
-	require_extension(reach_members(NIL, false), version, function);
-}
-
 /* ---- replicate ---- */
 
 static char *
@@ -326,74 +287,6 @@ table_definition(Oid relation_id)
 	if (definition == NULL)
 		elog(ERROR, "table %u has no definition", relation_id);
 	return definition;
-}
-
-/* After an error in the middle of the copy.  False: the user has to do it. */
-static bool
-take_copy_back(Oid relation_id, uint64 table_id)
-{
-	MemoryContext context = CurrentMemoryContext;
-	volatile bool taken_back = false;
-
-	PG_TRY();
-	{
-		table_copy_send_forget(table_id);
-		taken_back = true;
-	}
-	PG_CATCH();
-	{
-		MemoryContextSwitchTo(context);
-		FlushErrorState();
-		ereport(WARNING,
-				(errmsg("could not undo the copy of table \"%s\"", get_rel_name(relation_id)),
-				 errdetail("The table stays in state copying, and cannot be written to."),
-				 errhint("Call quorum.replicate() again to finish the copy, or quorum.unreplicate() to discard it.")));
-	}
-	PG_END_TRY();
-	return taken_back;
-}
-
-/*
- * A cancel that met the wait for an entry was told as an unknown outcome.  Once the copy is taken back the outcome is known; and
- * the cancel, which is still pending, must not hit that too.
- */
-static void
-report_failed_copy(Relation relation, uint64 table_id, ErrorData *error)
-{
-	bool		cancelled = QueryCancelPending;
-
-	QueryCancelPending = false;
-	if (take_copy_back(RelationGetRelid(relation), table_id) && cancelled)
-		ereport(ERROR,
-				(errcode(ERRCODE_QUERY_CANCELED),
-				 errmsg("canceling statement due to user request or timeout"),
-				 errdetail("Table \"%s\" is not replicated, and its partial copies are discarded.",
-						   RelationGetRelationName(relation))));
-	ReThrowError(error);
-}
-
-static uint64
-copy_table(Relation relation, uint64 table_id, const char *definition, uint64 base)
-{
-	MemoryContext context = CurrentMemoryContext;
-	uint64		row_count = 0;
-
-	PG_TRY();
-	{
-		table_copy_send_definition(relation, table_id, definition, base);
-		row_count = table_copy_send_rows(relation, table_id);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error;
-
-		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
-		report_failed_copy(relation, table_id, error);
-	}
-	PG_END_TRY();
-	return row_count;
 }
 
 /* What an earlier attempt has left here; on the other nodes the new definition replaces it. */
@@ -432,8 +325,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 
 		table_needs_hold(table_needs(lfirst_oid(cell)));
 		table->table_id = replicated_table_draw_id(own_node_id);
-		if (log_format_in_force() >= LOG_FORMAT_CHUNKS)
-			table_copy_reserve_name(relation, table->table_id);
+		table_copy_reserve_name(relation, table->table_id);
 		check_not_replicated(relation, own_node_id);
 		if (!marking->resumes && relation_is_suspended(lfirst_oid(cell)))
 			ereport(ERROR,
@@ -490,9 +382,8 @@ mark_together(const List *nodes, Marking *marking, const List *relation_ids)
 	}
 }
 
-/* `base` was the applied index before it was looked whether the table's name is free. */
 static void
-mark_alone(const List *nodes, const NewTable *table, Oid relation_id, bool is_captured, uint64 base)
+mark_alone(const List *nodes, const NewTable *table, Oid relation_id)
 {
 	Relation	relation = relation_open(relation_id, NoLock);
 	uint64		row_count;
@@ -502,11 +393,9 @@ mark_alone(const List *nodes, const NewTable *table, Oid relation_id, bool is_ca
 	foreach(cell, nodes)
 		check_member(lfirst(cell), relation, table->definition);
 	check_same_types(nodes, relation_id);
-	row_count = is_captured ? table_copy_capture(relation, table->table_id, table->definition) :
-		copy_table(relation, table->table_id, table->definition, base);
+	row_count = table_copy_capture(relation, table->table_id, table->definition);
 	relation_close(relation, NoLock);
-	if (is_captured)
-		note_as_copying(relation_id, table->table_id, shmem_node_id());
+	note_as_copying(relation_id, table->table_id, shmem_node_id());
 	activate(relation_id, table->table_id, row_count);
 }
 
@@ -518,20 +407,14 @@ quorum_replicate(PG_FUNCTION_ARGS)
 	NodeIdentity identity;
 	Marking		marking = {.overwrite = false};
 	List	   *nodes;
-	uint64		base;
-	int			format;
 
 	require_membership(&identity);
 	gate_check_may_write();
-	format = log_format_in_force();
-	base = turn_applied_index();
 	nodes = prepare_tables(relation_ids, identity.node_id, &marking);
-	if (format >= LOG_FORMAT_MARKING && !is_our_table(relation_id) &&
-		internal_query_value("SELECT to_regproc('quorum.check_marking')", 0, NULL, NULL) != NULL &&
-		node_with_old_extension(nodes, "1.4") == NULL)
-		mark_together(nodes, &marking, relation_ids);
+	if (is_our_table(relation_id))
+		mark_alone(nodes, linitial(marking.tables), relation_id);
 	else
-		mark_alone(nodes, linitial(marking.tables), relation_id, format >= LOG_FORMAT_CHUNKS, base);
+		mark_together(nodes, &marking, relation_ids);
 	PG_RETURN_VOID();
 }
 
@@ -565,7 +448,6 @@ replicate_together(const List *relation_ids, Marking *marking)
 {
 	List	   *nodes = prepare_tables(relation_ids, shmem_node_id(), marking);
 
-	require_extension(nodes, "1.4", "quorum.replicate_tables()");
 	mark_together(nodes, marking, relation_ids);
 }
 
@@ -582,7 +464,6 @@ quorum_replicate_tables(PG_FUNCTION_ARGS)
 	relation_ids = read_relation_ids(PG_GETARG_ARRAYTYPE_P(0));
 	require_membership(&identity);
 	gate_check_may_write();
-	require_log_format(LOG_FORMAT_MARKING, "does not support quorum.replicate_tables()");
 	if (relation_ids == NIL)
 		PG_RETURN_VOID();
 	replicate_together(relation_ids, &(Marking) {.overwrite = PG_GETARG_BOOL(1)});

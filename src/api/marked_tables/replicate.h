@@ -12,9 +12,6 @@
 /* Raises 42501 unless the caller owns the table or is a member of quorum_admin. */
 extern void check_caller_may_replicate(Oid relation_id);
 
-/* Raises 55000 if the extension of a member that can be reached is older than this function needs. */
-extern void require_extension_on_members(const char *version, const char *function);
-
 /* Marks the tables, which are in OID order.  The caller sets the options of the marking. */
 extern void replicate_together(const List *relation_ids, Marking *marking);
 

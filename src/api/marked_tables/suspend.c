@@ -15,7 +15,6 @@
 #include "api/marked_tables/table_check.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
@@ -51,14 +50,13 @@ PG_FUNCTION_INFO_V1(quorum_resume_tables);
 
 /* The call may follow its counterpart on another node at once, so this node catches up first. */
 static void
-begin_call(const char *function)
+begin_call(void)
 {
 	NodeIdentity identity;
 	uint64		read_index;
 
 	require_membership(&identity);
 	gate_check_may_write();
-	require_log_format(LOG_FORMAT_SUSPENSION, psprintf("does not support %s", function));
 	if (!read_wait_for_quorum(READ_CHOSEN, &read_index))
 		report_no_linearizable_read();
 }
@@ -114,7 +112,7 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 	List	   *relids;
 	ListCell   *cell;
 
-	begin_call("quorum.suspend_tables()");
+	begin_call();
 	relids = marked_tables_of_users();
 	if (relids == NIL)
 	{
@@ -123,7 +121,6 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 	}
 	foreach(cell, relids)
 		check_caller_may_replicate(lfirst_oid(cell));
-	require_extension_on_members("1.5", "quorum.suspend_tables()");
 	lock_on_all_nodes(relids);
 	if (!equal(relids, marked_tables_of_users()))
 		ereport(ERROR,
@@ -198,7 +195,7 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 	require_shared_state();
 	if (resume_late(marking.overwrite))
 		PG_RETURN_VOID();
-	begin_call("quorum.resume_tables()");
+	begin_call();
 	if (!suspended_tables_exist())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

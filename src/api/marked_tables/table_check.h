@@ -17,7 +17,7 @@
  */
 extern void check_table_is_replicable(Relation relation, const List *marked);
 
-/* Raises 55000 if this transaction has created or changed the table, which needs LOG_FORMAT_MARKING. */
+/* Raises 55000 if this transaction has created or changed the table. */
 extern void check_visible_to_others(Relation relation);
 
 /*

@@ -24,7 +24,6 @@
 #include "base/catalog/adoption_state.h"
 #include "base/catalog/database_state.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/short_locks.h"
 #include "base/util/worker_step.h"
@@ -52,8 +51,6 @@ find_obstacle(void)
 		return "The database or some of its schemas are already replicated.";
 	if (member_count != 1)
 		return "The cluster has other members, which need the rows from the log.";
-	if (log_format_in_force() < LOG_FORMAT_ADOPTION || !database_capture_can_be_complete())
-		return "The log does not have the format of this release yet.";
 	return NULL;
 }
 

@@ -144,18 +144,6 @@ has_result(const OtherNode *node, const char *query)
 	return peer_query(node->peer, query, 0, NULL)->row_count > 0;
 }
 
-/* A node that has nothing to lose is not asked for details, so its extension may be older. */
-static void
-require_functions(const OtherNode *node)
-{
-	if (!has_result(node, "SELECT 1 WHERE pg_catalog.to_regproc('quorum.row_hashes') IS NOT NULL"))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot compare large objects and tables of extensions with node \"%s\"", node->name),
-				 errdetail("The extension on that node is older than version 1.2."),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node, and call this function again.")));
-}
-
 static uint64
 count_rows_only_there(const OtherNode *node, Oid relid, const char *oid_there)
 {
@@ -215,7 +203,6 @@ compare_table(const OtherNode *node, Oid relid)
 
 	if (table->row_count == 0)
 		return;
-	require_functions(node);
 	count = count_rows_only_there(node, relid, table->rows[0][0]);
 	if (count > 0)
 		note_loss(node, psprintf(UINT64_FORMAT " %s in table %s", count, count == 1 ? "row" : "rows",
@@ -230,7 +217,6 @@ compare_large_objects(const OtherNode *node)
 
 	if (!has_result(node, "SELECT 1 FROM pg_catalog.pg_largeobject_metadata LIMIT 1"))
 		return;
-	require_functions(node);
 	found = large_objects_compare(node->peer);
 	if (found.only_there.count > 0)
 		note_loss(node, large_objects_describe(&found.only_there), "lacks");

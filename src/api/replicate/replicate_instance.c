@@ -296,7 +296,7 @@ check_caller(void)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the whole instance can be replicated only in single-primary mode"),
 				 errhint("Call quorum.set_writes('leader') first.")));
-	require_log_format(LOG_FORMAT_INSTANCE, "cannot replicate the whole instance");
+	require_started_node();
 }
 
 /* A database that another one is replacing has a name of ours meanwhile. */

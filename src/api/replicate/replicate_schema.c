@@ -39,7 +39,6 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "log/sequences/interleaving.h"
@@ -269,33 +268,6 @@ put_views(Oid schema)
 			view_rows_capture(to_oid(cell), false);
 }
 
-/* Has the other nodes refresh materialized views, while the log format cannot carry their rows. */
-static void
-put_refreshes(Oid schema)
-{
-	List	   *views = schema_query_texts("SELECT format('REFRESH MATERIALIZED VIEW %I.%I', "
-										   "n.nspname, c.relname), pg_get_userbyid(c.relowner), r.rolsuper"
-									" FROM pg_class AS c JOIN pg_namespace AS n "
-									"ON n.oid = c.relnamespace JOIN pg_roles AS r ON r.oid = c.relowner"
-									" WHERE " IS_WANTED("c.relnamespace") " AND c.relkind = 'm' "
-									"AND c.relispopulated ORDER BY c.oid", schema);
-
-	for (int i = 0; i < list_length(views); i += 3)
-	{
-		DdlRecord	record = {.statement = list_nth(views, i), .role = list_nth(views, i + 1), .effects = ""};
-		StringInfoData bytes;
-
-		record.session_role = record.role;
-		record.role_is_superuser = ((char *) list_nth(views, i + 2))[0] == 't';
-		record.transaction_start = GetCurrentTransactionStartTimestamp();
-		record.statement_start = GetCurrentStatementStartTimestamp();
-		initStringInfo(&bytes);
-		ddl_record_put(&bytes, &record);
-		capture_add_rows(bytes.data, bytes.len);
-		pfree(bytes.data);
-	}
-}
-
 static void
 copy_schema(Oid schema, SchemaRecord *record, List *relids)
 {
@@ -320,9 +292,7 @@ copy_schema(Oid schema, SchemaRecord *record, List *relids)
 	put_sequences(schema);
 	if (record->is_complete)
 		(void) large_objects_capture_all();
-	if (log_format_in_force() < LOG_FORMAT_VIEW_ROWS)
-		put_refreshes(schema);
-	else if (!record->was_replicated)
+	if (!record->was_replicated)
 		put_views(schema);
 	ereport(NOTICE,
 			(record->was_replicated ?
@@ -375,12 +345,6 @@ complete_database(bool may_discard)
 	List	   *relids = NIL;
 	ListCell   *cell;
 
-	if (!database_capture_can_be_complete())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the database is already replicated"),
-				 errhint("To replicate its large objects and the tables of extensions too, upgrade all members "
-						 "to 1.2, run ALTER EXTENSION pg_quorum UPDATE, and call this function again.")));
 	extensions_check_supported();
 	if (!may_discard)
 		replaced_data_check(true);
@@ -427,7 +391,7 @@ begin_replication(char *name, bool may_discard)
 						"some schemas of the database are already replicated"),
 				 errhint("Call quorum.unreplicate_schema() on this node for any replicated schemas, drop "
 						 "their copies on the other nodes, and call this function again.")));
-	record.is_complete = is_database && database_capture_can_be_complete();
+	record.is_complete = is_database;
 	if (record.is_complete)
 		extensions_check_supported();
 	schema_refuse_marked_tables(schema_marked_tables(schema));
@@ -439,8 +403,7 @@ begin_replication(char *name, bool may_discard)
 	if (is_database)
 		database_properties_let_members_connect();
 	script_details_check_triggers(name);
-	record.script = psprintf("%s\n%s", schema_dump(name, log_format_in_force() >= LOG_FORMAT_EXACT_COPY),
-							 column_order_statements(name));
+	record.script = psprintf("%s\n%s", schema_dump(name, true), column_order_statements(name));
 	record.ordinary_roles = list_ordinary_roles();
 	schema_do_own_work(run_query,
 					   psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)",

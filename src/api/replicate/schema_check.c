@@ -11,7 +11,6 @@
 #include "utils/builtins.h"
 
 #include "api/replicate/schema_check.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/run_sql.h"
 #include "schema/common/ddl_targets.h"
@@ -44,10 +43,6 @@ schema_check_writer(void)
 	require_membership(&identity);
 	gate_check_may_write();
 	writer_check();
-	if (log_format_in_force() < LOG_FORMAT_DDL)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("schemas are replicated only when all members run this release")));
 	cluster_locks_take(NIL);
 	ddl_commit_changes_anything();	/* a script may create and change roles */
 }

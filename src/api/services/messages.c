@@ -53,7 +53,7 @@ PG_FUNCTION_INFO_V1(quorum_extend);
 #define MAX_OF_OTHERS 32
 #define CONTENTION_MS 5000
 #define TAKING_CLASS 0x5156		/* in a message's lock tag; see locks.c */
-#define INDEX_NOT_BEFORE 4		/* included column of message_ready; an older extension lacks it */
+#define INDEX_NOT_BEFORE 4		/* included column of message_ready; the update to 1.5 skips a large table */
 
 #define VALUE(message, column) ((message)->values[(column) - 1])
 #define IS_NULL(message, column) ((message)->nulls[(column) - 1])

@@ -51,7 +51,6 @@
 #include "transaction/sessions/may_write.h"
 
 #define READY_TIMEOUT_MS 30000
-#define FORMAT_TIMEOUT_MS 5000	/* a new cluster raises its log format within a second */
 #define START_TIMEOUT_MS 3000
 #define MEMBER_TIMEOUT_MS 5000
 #define POLL_MS 20
@@ -189,19 +188,6 @@ require_start(void)
 				 errhint("Raise max_worker_processes, and restart the server.")));
 }
 
-static void
-check_log_format(int64 began_us)
-{
-	if (log_format_in_force() >= LOG_FORMAT_CHUNKS || ms_since(began_us) < FORMAT_TIMEOUT_MS)
-		return;
-	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("locks, queues and settings need log format %d; the cluster's is %d",
-					LOG_FORMAT_CHUNKS, log_format_in_force()),
-			 errhint("Upgrade all members, and remove any that are permanently lost. The log format is "
-					 "then raised automatically.")));
-}
-
 static bool
 are_ready(void)
 {
@@ -216,7 +202,6 @@ wait_until_ready(void)
 	while (!are_ready())
 	{
 		gate_check_may_write();
-		check_log_format(began_us);
 		require_start();
 		if (ms_since(began_us) > READY_TIMEOUT_MS)
 			ereport(ERROR,
@@ -330,7 +315,7 @@ static void
 replicate_tables(void)
 {
 	worker_begin_transaction();
-	if (!service_tables_are_ready() && log_format_in_force() >= LOG_FORMAT_CHUNKS)
+	if (!service_tables_are_ready() && node_has_started())
 	{
 		pg_atomic_write_u32(&shared->is_preparing, 1);
 		for (int i = 0; i < COORDINATION_TABLE_COUNT; i++)
@@ -369,7 +354,7 @@ wait_for_members(void)
 static bool
 prepare(void)
 {
-	bool		is_done = try_to(replicate_tables, 0) && log_format_in_force() >= LOG_FORMAT_CHUNKS;
+	bool		is_done = try_to(replicate_tables, 0) && node_has_started();
 
 	if (is_done && pg_atomic_read_u32(&shared->is_preparing) != 0)
 		(void) try_to(wait_for_members, 0);

@@ -28,9 +28,6 @@
 #include "ipc/status/node_readiness.h"
 #include "transaction/remote/node_check.h"
 
-PG_FUNCTION_INFO_V1(quorum_node_members);
-PG_FUNCTION_INFO_V1(quorum_node_members_1_1);
-PG_FUNCTION_INFO_V1(quorum_node_members_1_2);
 PG_FUNCTION_INFO_V1(quorum_node_members_1_5);
 
 #define LAGGING_MS 1000
@@ -151,18 +148,17 @@ is_reachable(const Picture *picture, const MemberState *member)
 		is_in_initial_sync(find_known(picture, member->node_id));
 }
 
-/* The columns of extension 1.0, which neither showed an unknown index as NULL nor considered links. */
 static void
 put_member(RowBuilder *row, const Picture *picture, const MemberState *member, uint64 applied_index,
-		   uint64 lag_entries, bool as_of_1_1)
+		   uint64 lag_entries)
 {
 	put(row, Int32GetDatum((int32) member->node_id));
 	put_text(row, member->node_name);
 	put_text(row, conninfo_for_display(member->conninfo));
 	put(row, BoolGetDatum(member->is_voter));
 	put(row, BoolGetDatum(member->node_id == picture->status.leader_id));
-	put(row, BoolGetDatum(as_of_1_1 ? is_reachable(picture, member) : member->reachable));
-	if (as_of_1_1 && member->accepted_index == 0)
+	put(row, BoolGetDatum(is_reachable(picture, member)));
+	if (member->accepted_index == 0)
 		put_null(row);
 	else
 		put_uint64(row, member->accepted_index);
@@ -334,25 +330,24 @@ entries_after(uint64 index)
 }
 
 static void
-put_row(RowBuilder *row, const Picture *picture, const MemberState *member, bool as_of_1_1)
+put_row(RowBuilder *row, const Picture *picture, const MemberState *member)
 {
 	uint64		applied_index = member->delivered_index;
 	uint64		lag_entries;
 
 	if (member->node_id == picture->identity.node_id && turn_is_initialised())
 		applied_index = turn_applied_index();
-	else if (as_of_1_1 && member->lag_ms >= 0)
+	else if (member->lag_ms >= 0)
 		applied_index = member->applied_index;
 	lag_entries = entries_after(applied_index);
-	if (as_of_1_1 && member->node_id != picture->identity.node_id && member->lag_ms >= 0)
+	if (member->node_id != picture->identity.node_id && member->lag_ms >= 0)
 		lag_entries = member->lag_entries;
-	put_member(row, picture, member, applied_index, lag_entries, as_of_1_1);
-	if (as_of_1_1)
-		put_report(row, picture, member, lag_entries);
+	put_member(row, picture, member, applied_index, lag_entries);
+	put_report(row, picture, member, lag_entries);
 }
 
 static void
-put_columns_of_1_2(RowBuilder *row, const Picture *picture, uint32 node_id)
+put_activity(RowBuilder *row, const Picture *picture, uint32 node_id)
 {
 	const KnownNode *node = find_known(picture, node_id);
 	const char *progress = join_progress(node);
@@ -364,22 +359,14 @@ put_columns_of_1_2(RowBuilder *row, const Picture *picture, uint32 node_id)
 		put(row, BoolGetDatum(node->report.has_cluster_slots));
 	else
 		put_null(row);
-}
-
-static void
-put_columns_of_1_5(RowBuilder *row, const Picture *picture, uint32 node_id)
-{
-	const KnownNode *node = find_known(picture, node_id);
-
 	if (node != NULL && known_node_is_fresh(node))
 		put(row, BoolGetDatum(node->report.holds_lease));
 	else
 		put_null(row);
 }
 
-/* A row per member, in the columns of extension 1.<minor_version>. */
-static void
-return_members(FunctionCallInfo fcinfo, int minor_version)
+Datum
+quorum_node_members_1_5(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	Picture    *picture;
@@ -391,39 +378,9 @@ return_members(FunctionCallInfo fcinfo, int minor_version)
 	{
 		RowBuilder	row = {0};
 
-		put_row(&row, picture, &picture->status.members[i], minor_version >= 1);
-		if (minor_version >= 2)
-			put_columns_of_1_2(&row, picture, picture->status.members[i].node_id);
-		if (minor_version >= 5)
-			put_columns_of_1_5(&row, picture, picture->status.members[i].node_id);
+		put_row(&row, picture, &picture->status.members[i]);
+		put_activity(&row, picture, picture->status.members[i].node_id);
 		tuplestore_putvalues(result->setResult, result->setDesc, row.values, row.nulls);
 	}
-}
-
-Datum
-quorum_node_members(PG_FUNCTION_ARGS)
-{
-	return_members(fcinfo, 0);
-	return (Datum) 0;
-}
-
-Datum
-quorum_node_members_1_1(PG_FUNCTION_ARGS)
-{
-	return_members(fcinfo, 1);
-	return (Datum) 0;
-}
-
-Datum
-quorum_node_members_1_2(PG_FUNCTION_ARGS)
-{
-	return_members(fcinfo, 2);
-	return (Datum) 0;
-}
-
-Datum
-quorum_node_members_1_5(PG_FUNCTION_ARGS)
-{
-	return_members(fcinfo, 5);
 	return (Datum) 0;
 }

@@ -19,9 +19,6 @@
 #include "ipc/status/known_nodes.h"
 #include "transaction/remote/node_check.h"
 
-PG_FUNCTION_INFO_V1(quorum_node_counters);
-PG_FUNCTION_INFO_V1(quorum_node_counters_1_1);
-PG_FUNCTION_INFO_V1(quorum_node_counters_1_2);
 PG_FUNCTION_INFO_V1(quorum_node_counters_1_5);
 PG_FUNCTION_INFO_V1(quorum_node_peers);
 PG_FUNCTION_INFO_V1(quorum_reset_stats);
@@ -76,7 +73,6 @@ put_milliseconds(RowBuilder *row, uint64 microseconds)
 	put(row, Float8GetDatum((double) microseconds / 1000.0));
 }
 
-/* The columns of extension 1.0. */
 static void
 put_counters(RowBuilder *row)
 {
@@ -114,60 +110,17 @@ put_counters(RowBuilder *row)
 	put_uint64(row, pg_atomic_read_u64(&QuorumShmem->log_state_index));
 }
 
-Datum
-quorum_node_counters(PG_FUNCTION_ARGS)
-{
-	RowBuilder	row = {0};
-
-	require_shared_state();
-	put_counters(&row);
-	return row_datum(fcinfo, &row);
-}
-
-/* The columns of extension 1.1. */
 static void
-put_counters_1_1(RowBuilder *row)
+put_wait_times(RowBuilder *row)
 {
-	QuorumCounters *counters;
-	uint64		turn_wait_us;
-	uint64		commit_wait_us;
+	QuorumCounters *counters = &QuorumShmem->counters;
+	uint64		turn_wait_us = counted(&counters->turn_wait_us);	/* read before the total that includes it */
+	uint64		commit_wait_us = counted(&counters->commit_wait_us);
 
-	require_shared_state();
-	counters = &QuorumShmem->counters;
-	put_counters(row);
-	turn_wait_us = counted(&counters->turn_wait_us);	/* read before the total that includes it */
-	commit_wait_us = counted(&counters->commit_wait_us);
 	put_milliseconds(row, counted(&counters->queue_wait_us));
 	put_milliseconds(row, commit_wait_us > turn_wait_us ? commit_wait_us - turn_wait_us : 0);
 	put_milliseconds(row, turn_wait_us);
 	put_milliseconds(row, counted(&counters->journal_sync_us));
-	put_time(row, at_reset->time);
-}
-
-Datum
-quorum_node_counters_1_1(PG_FUNCTION_ARGS)
-{
-	RowBuilder	row = {0};
-
-	put_counters_1_1(&row);
-	return row_datum(fcinfo, &row);
-}
-
-static void
-put_counters_1_2(RowBuilder *row)
-{
-	put_counters_1_1(row);
-	put_uint64(row, counted(&QuorumShmem->counters.transactions_throttled));
-	put_milliseconds(row, counted(&QuorumShmem->counters.throttle_wait_us));
-}
-
-Datum
-quorum_node_counters_1_2(PG_FUNCTION_ARGS)
-{
-	RowBuilder	row = {0};
-
-	put_counters_1_2(&row);
-	return row_datum(fcinfo, &row);
 }
 
 Datum
@@ -175,7 +128,12 @@ quorum_node_counters_1_5(PG_FUNCTION_ARGS)
 {
 	RowBuilder	row = {0};
 
-	put_counters_1_2(&row);
+	require_shared_state();
+	put_counters(&row);
+	put_wait_times(&row);
+	put_time(&row, at_reset->time);
+	put_uint64(&row, counted(&QuorumShmem->counters.transactions_throttled));
+	put_milliseconds(&row, counted(&QuorumShmem->counters.throttle_wait_us));
 	put_uint64(&row, counted(&QuorumShmem->counters.reads_waited));
 	return row_datum(fcinfo, &row);
 }

@@ -1,6 +1,6 @@
 /*
  * token_view.c
- *	  The function beneath quorum.token_memory, and one that nodes of the first release call.
+ *	  The function beneath quorum.token_memory.
  *
  * Runs in client backends.  Must never wait.  Locks: those of its query.
  */
@@ -18,7 +18,6 @@
 #include "transaction/remote/node_check.h"
 
 PG_FUNCTION_INFO_V1(quorum_node_token_memory);
-PG_FUNCTION_INFO_V1(quorum_token_samples);
 
 #define COLUMN_COUNT 6
 
@@ -60,12 +59,4 @@ quorum_node_token_memory(PG_FUNCTION_ARGS)
 	values[4] = BoolGetDatum(true);
 	values[5] = Int64GetDatum(0);
 	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(row_type), values, nulls)));
-}
-
-/* A node of the first release that copies the tables asks how long tokens have been known here; without an answer it keeps them for longer. */
-Datum
-quorum_token_samples(PG_FUNCTION_ARGS)
-{
-	InitMaterializedSRF(fcinfo, 0);
-	return (Datum) 0;
 }

@@ -79,7 +79,9 @@ row_datum(FunctionCallInfo fcinfo, RowBuilder *row)
 
 	if (get_call_result_type(fcinfo, NULL, &row_type) != TYPEFUNC_COMPOSITE)
 		elog(ERROR, "return type must be a row type");
-	Assert(row_type->natts == row->count);
+
+	/* Columns are only ever appended, and an older declaration gets those that it has. */
+	Assert(row_type->natts <= row->count);
 	return HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(row_type), row->values, row->nulls));
 }
 

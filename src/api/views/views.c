@@ -42,9 +42,6 @@
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/conflicts.h"
 
-PG_FUNCTION_INFO_V1(quorum_node_status);
-PG_FUNCTION_INFO_V1(quorum_node_status_1_1);
-PG_FUNCTION_INFO_V1(quorum_node_status_1_2);
 PG_FUNCTION_INFO_V1(quorum_node_status_1_5);
 PG_FUNCTION_INFO_V1(quorum_log_entries);
 PG_FUNCTION_INFO_V1(quorum_last_conflicts);
@@ -72,9 +69,8 @@ put_member_status(RowBuilder *row, const NodeIdentity *identity, const NodeStatu
 		put_null(row);
 }
 
-/* The columns of extension 1.0. */
 static Tolerance
-put_node_status(RowBuilder *row)
+put_role_and_progress(RowBuilder *row)
 {
 	Tolerance	tolerance;
 	NodeIdentity identity;
@@ -102,15 +98,6 @@ put_node_status(RowBuilder *row)
 	return tolerance;
 }
 
-Datum
-quorum_node_status(PG_FUNCTION_ARGS)
-{
-	RowBuilder	row = {0};
-
-	put_node_status(&row);
-	return row_datum(fcinfo, &row);
-}
-
 /* 0: there is one, or this instance is in no cluster. */
 static TimestampTz
 no_quorum_since(Tolerance tolerance)
@@ -120,13 +107,10 @@ no_quorum_since(Tolerance tolerance)
 	return QuorumShmem->no_quorum_since != 0 ? QuorumShmem->no_quorum_since : workers_since();
 }
 
-/* The columns of extension 1.1. */
-static Tolerance
-put_node_status_1_1(RowBuilder *row)
+static void
+put_log_mode(RowBuilder *row)
 {
-	Tolerance	tolerance = put_node_status(row);
-
-	if (log_format_in_force() != 0)
+	if (node_has_started())
 	{
 		put(row, Int32GetDatum(log_format_in_force()));
 		put_text(row, writes_mode_name((WritesMode) pg_atomic_read_u32(&LeaderTermShmem->writes)));
@@ -136,18 +120,6 @@ put_node_status_1_1(RowBuilder *row)
 		put_null(row);
 		put_null(row);
 	}
-	put_time(row, no_quorum_since(tolerance));
-	put_time(row, QuorumShmem->consensus_seen_at);
-	return tolerance;
-}
-
-Datum
-quorum_node_status_1_1(PG_FUNCTION_ARGS)
-{
-	RowBuilder	row = {0};
-
-	put_node_status_1_1(&row);
-	return row_datum(fcinfo, &row);
 }
 
 static void
@@ -171,33 +143,19 @@ put_flow_control(RowBuilder *row)
 		put_uint64(row, (uint64) rate);
 }
 
-static Tolerance
-put_node_status_1_2(RowBuilder *row)
-{
-	Tolerance	tolerance = put_node_status_1_1(row);
-
-	put_foreign_text(row, resync_state_text());
-	put_text(row, failover_problem());
-	put_uint64(row, xid_floor_lag());
-	put_flow_control(row);
-	return tolerance;
-}
-
-Datum
-quorum_node_status_1_2(PG_FUNCTION_ARGS)
-{
-	RowBuilder	row = {0};
-
-	put_node_status_1_2(&row);
-	return row_datum(fcinfo, &row);
-}
-
 Datum
 quorum_node_status_1_5(PG_FUNCTION_ARGS)
 {
 	RowBuilder	row = {0};
-	Tolerance	tolerance = put_node_status_1_2(&row);
+	Tolerance	tolerance = put_role_and_progress(&row);
 
+	put_log_mode(&row);
+	put_time(&row, no_quorum_since(tolerance));
+	put_time(&row, QuorumShmem->consensus_seen_at);
+	put_foreign_text(&row, resync_state_text());
+	put_text(&row, failover_problem());
+	put_uint64(&row, xid_floor_lag());
+	put_flow_control(&row);
 	if (shmem_node_id() != 0)
 		put(&row, Int32GetDatum(tolerance.failures_tolerated));
 	else

@@ -80,26 +80,17 @@ adoption_cancel(void)
 	}
 }
 
-static bool
-has_index_table(void)
-{
-	return internal_query_value("SELECT to_regclass('quorum.adoption')", 0, NULL, NULL) != NULL;
-}
-
 uint64
 adoption_get_index(void)
 {
-	const char *text = NULL;
+	const char *text = internal_query_value("SELECT after_index FROM quorum.adoption", 0, NULL, NULL);
 
-	if (has_index_table())
-		text = internal_query_value("SELECT after_index FROM quorum.adoption", 0, NULL, NULL);
 	return text != NULL ? strtou64(text, NULL, 10) : 0;
 }
 
 void
 adoption_set_index(uint64 after_index)
 {
-	if (has_index_table())
-		internal_query_run(psprintf("UPDATE quorum.adoption SET after_index = " UINT64_FORMAT,
-									after_index));
+	internal_query_run(psprintf("UPDATE quorum.adoption SET after_index = " UINT64_FORMAT,
+								after_index));
 }

@@ -4,7 +4,7 @@
  *
  * An index can be invalid for three reasons:
  *
- * - A CONCURRENTLY statement has left it so, or is still working on it.  From log format 4 on, all
+ * - A CONCURRENTLY statement has left it so, or is still working on it.  All
  *   nodes agree on whether such an index exists and is valid.  Whether it is still maintained
  *   (indisready) is each node's own affair.
  *

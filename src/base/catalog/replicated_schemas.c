@@ -36,7 +36,6 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/relcache_callbacks.h"
@@ -208,14 +207,6 @@ database_list_looks_lost(void)
 {
 	ensure_listed();
 	return has_lost_database;
-}
-
-bool
-database_capture_can_be_complete(void)
-{
-	return log_format_in_force() >= LOG_FORMAT_COMPLETE_CAPTURE &&
-		internal_query_value("SELECT extversion FROM pg_extension WHERE extname = 'pg_quorum'"
-							 " AND extversion NOT IN ('1.0', '1.1')", 0, NULL, NULL) != NULL;
 }
 
 void

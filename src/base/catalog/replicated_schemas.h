@@ -27,8 +27,7 @@ extern bool database_is_replicated(void);
 /*
  * Is the database replicated with everything in it?  Then a COMMIT that would leave something behind
  * fails, and large objects, the rows of extensions' tables and OIDs enter the log.  False if version
- * 1.1 replicated the database, until quorum.replicate_database() is called again.  True implies log
- * format 4, but this node's extension may still be at 1.1.
+ * 1.1 replicated the database, until quorum.replicate_database() is called again.
  */
 extern bool database_capture_is_complete(void);
 
@@ -37,9 +36,6 @@ extern bool database_capture_is_complete(void);
  * commit came between the two lookups; state_damage_find() can tell.
  */
 extern bool database_list_looks_lost(void);
-
-/* Would quorum.replicate_database() enable complete capture, if called on this node now? */
-extern bool database_capture_can_be_complete(void);
 
 /*
  * For checks before an adoption: this process answers as if the whole database were replicated.  The

@@ -27,7 +27,7 @@
 	"  AND c.relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = s.schema_name))" \
 	" WHERE c.oid NOT IN (SELECT relation FROM quorum.replicated_table)"
 
-/* False until this node's extension has been updated to 1.5. */
+/* False if this database has no extension, or an outdated one. */
 extern bool suspended_tables_are_supported(void);
 
 extern bool suspended_tables_exist(void);

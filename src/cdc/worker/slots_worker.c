@@ -88,10 +88,6 @@ check_prerequisites(void)
 		copy_is_unfinished() || !slot_catalog_try_read(&catalog);
 	if (is_copying)
 		obstacle = "this node is copying the tables";
-	else if (!OidIsValid(service_table_relid(SERVICE_SLOT)))
-		obstacle = "the extension must be updated to version 1.2";
-	else if (log_format_in_force() < LOG_FORMAT_CLUSTER_SLOTS)
-		obstacle = "a member of the cluster runs a release without cluster slots";
 	worker.may_work = obstacle == NULL;
 	if (obstacle != NULL)
 		slots_worker_set_error(obstacle);
@@ -252,7 +248,7 @@ one_round(void)
 	}
 
 	/* The other workers are still starting. */
-	if (slot_catalog_lineage() == 0 || log_format_in_force() == 0 || !turn_is_initialised())
+	if (slot_catalog_lineage() == 0 || !node_has_started() || !turn_is_initialised())
 		return pause_ms / 10;
 	if (!run_step(check_prerequisites, 0))
 		return pause_ms;

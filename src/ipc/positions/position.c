@@ -51,7 +51,6 @@ static ItemPointerData new_tid;
 static uint64 new_index = 0;
 static bool has_new_tid = false;
 static uint64 own_index = 0;	/* of the client's transaction that is about to commit; 0: none */
-static bool has_new_ring = false;	/* the extension was updated since this node has started */
 static uint64 last_committed_index = 0;
 
 Oid
@@ -184,7 +183,8 @@ position_find(void)
 	PositionRing ring;
 	uint64		index = find_recorded_index();
 
-	turn_set_window(position_ring_find(&ring) ? COMMIT_WINDOW : 1);
+	position_ring_find(&ring);
+	turn_set_window(COMMIT_WINDOW);
 	index = prefix_of(index, &ring, false);
 	for (uint64 later = Max(index, 1); later <= ring.highest; later++)
 		if (position_ring_has(&ring, later))
@@ -205,7 +205,7 @@ position_read(Position *position)
 	index = index_of(relation, &tuple);
 	ReleaseBuffer(buffer);
 	table_close(relation, AccessShareLock);
-	(void) position_ring_find(&position->ring);
+	position_ring_find(&position->ring);
 	position->prefix = prefix_of(index, &position->ring, false);
 }
 
@@ -297,13 +297,7 @@ position_reset(void)
 void
 position_note_own(uint64 index)
 {
-	if (turn_is_shared())
-		position_ring_update(index);
-	else
-	{
-		position_update(index);
-		has_new_ring = OidIsValid(position_ring_relid());
-	}
+	position_ring_update(index);
 	own_index = index;
 	mark_entry_end(index);
 }
@@ -336,9 +330,6 @@ position_at_commit(void)
 		position_set_tid(&new_tid, new_index);
 	has_new_tid = false;
 	position_ring_at_commit();
-	if (has_new_ring)
-		turn_set_window(COMMIT_WINDOW);
-	has_new_ring = false;
 	if (own_index != 0)
 		last_committed_index = own_index;
 	own_index = 0;
@@ -347,7 +338,7 @@ position_at_commit(void)
 void
 position_at_abort(void)
 {
-	has_new_tid = has_new_ring = false;
+	has_new_tid = false;
 	own_index = 0;
 	position_ring_at_abort();
 	marked_commits_at_abort();
@@ -422,17 +413,13 @@ pass_other_databases(Snapshot snapshot, uint64 prefix, const PositionRing *ring)
 	uint64		unseen;
 	uint64		span;
 	uint64		limit;
+	uint64		in_ring;
 
 	if (prefix >= applied_index)
 		return prefix;
 	unseen = position_versions_first_unseen(position_relid(), 1, snapshot, prefix);
-	if (OidIsValid(position_ring_relid()))
-	{
-		uint64		in_ring = position_versions_first_unseen(position_ring_relid(), COMMIT_WINDOW,
-															 snapshot, prefix);
-
-		unseen = Min(unseen, in_ring);
-	}
+	in_ring = position_versions_first_unseen(position_ring_relid(), COMMIT_WINDOW, snapshot, prefix);
+	unseen = Min(unseen, in_ring);
 
 	/* A version of the position row stands for a batch, which in a tagged database is within a round. */
 	span = round_span_at(unseen);

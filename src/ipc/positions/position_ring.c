@@ -179,8 +179,6 @@ position_ring_update(uint64 index)
 	Assert(proposal_is_granted(MyProcPid));
 	Require(index > turn_applied_index() && index <= turn_applied_index() + COMMIT_WINDOW);
 	Assert(new_place < 0);
-	if (!OidIsValid(position_ring_relid()))
-		AcceptInvalidationMessages();	/* the extension was just updated */
 	relation = table_open(position_ring_relid(), RowExclusiveLock);
 	fetch_row(relation, place, &tuple, &buffer);
 	previous = value_of(relation, &tuple, INDEX_ATTRIBUTE);
@@ -217,8 +215,6 @@ position_ring_forget(uint64 after_index)
 	TableScanDesc scan;
 	HeapTuple	found;
 
-	if (!OidIsValid(position_ring_relid()))
-		return;
 	relation = table_open(position_ring_relid(), RowExclusiveLock);
 	scan = begin_table_scan(relation, SnapshotSelf);
 
@@ -281,19 +277,16 @@ read_by_scan(Relation relation, PositionRing *ring)
 	table_endscan(scan);
 }
 
-bool
+void
 position_ring_find(PositionRing *ring)
 {
 	Relation	relation;
 
 	memset(ring, 0, sizeof(*ring));
-	if (!OidIsValid(position_ring_relid()))
-		return false;
 	relation = table_open(position_ring_relid(), AccessShareLock);
 	if (!read_known(relation, ring))
 		read_by_scan(relation, ring);
 	table_close(relation, AccessShareLock);
-	return true;
 }
 
 void
@@ -303,7 +296,7 @@ position_ring_under_snapshot(Snapshot snapshot, PositionRing *ring)
 
 	memset(ring, 0, sizeof(*ring));
 	if (!OidIsValid(position_ring_relid()))
-		return;
+		return;					/* extension 1.0, which is about to be updated */
 
 	/* A snapshot from before the extension was updated sees no rows. */
 	(void) position_versions_read(position_ring_relid(), COMMIT_WINDOW, snapshot, indexes);

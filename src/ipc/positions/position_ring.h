@@ -9,10 +9,6 @@
  * a snapshot.  The tables then hold every entry up to M - COMMIT_WINDOW, and of the later entries
  * those that the ring lists.
  *
- * A database with extension 1.0 has no such table.  There entries commit one at a time, and each
- * updates the position row.  The first commit after the extension is updated still does that, and
- * then allows later ones to run concurrently.
- *
  * Process: client backends in the pre-commit wait, and the apply worker.
  */
 #ifndef QUORUM_POSITION_RING_H
@@ -46,8 +42,8 @@ extern void position_ring_at_abort(void);
  */
 extern void position_page_prune(Relation relation, Buffer buffer);
 
-/* Reads the newest row versions, and records their TIDs.  Returns false if there is no ring. */
-extern bool position_ring_find(PositionRing *ring);
+/* Reads the newest row versions, and records their TIDs. */
+extern void position_ring_find(PositionRing *ring);
 
 /* Reads the ring under a registered or active snapshot, without taking predicate locks. */
 extern void position_ring_under_snapshot(Snapshot snapshot, PositionRing *ring);

@@ -51,7 +51,7 @@ why_unfit(const MemberState *member)
 {
 	KnownNode	node;
 
-	/* Release 1.0 sends no reports, so contact is all that is known of it. */
+	/* Without a fresh report, contact is all that is known of it. */
 	if (!known_nodes_find(member->node_id, &node) || !known_node_is_fresh(&node))
 		return member->link.node_has_stopped ? "has stopped" : member->reachable ? NULL : "is unreachable";
 	return node_readiness(&node.report).obstacle;

@@ -1,6 +1,6 @@
 /*
  * notification.h
- *	  Replicates NOTIFY and pg_notify() to the listeners on other nodes, from log format 3 on.
+ *	  Replicates NOTIFY and pg_notify() to the listeners on other nodes.
  *
  * Process: client backends encode notifications and the apply workers apply them, inside a
  * transaction.

@@ -27,8 +27,7 @@ subscription_progress_put(StringInfo buffer)
 	char	   *name;
 
 	if (SESSION_ORIGIN == InvalidReplOriginId || SESSION_ORIGIN == DoNotReplicateId ||
-		log_format_in_force() < LOG_FORMAT_SUBSCRIPTION_PROGRESS ||
-		!replorigin_by_oid(SESSION_ORIGIN, true, &name))
+		!node_has_started() || !replorigin_by_oid(SESSION_ORIGIN, true, &name))
 		return 0;
 	pq_sendbyte(buffer, WRITESET_SUBSCRIPTION);
 	pq_sendint64(buffer, 0);	/* no table */

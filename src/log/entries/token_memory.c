@@ -14,8 +14,6 @@
 #include "base/node/identity.h"
 #include "log/entries/token_memory.h"
 
-#define RELEASED_FILE QUORUM_DIRECTORY "/token_ages"	/* the first release kept the ages of tokens there */
-
 typedef struct TokenMemory
 {
 	uint64		cluster_id;		/* for the consensus worker alone, as the next; 0: nothing was begun */
@@ -65,7 +63,6 @@ token_memory_begin(uint64 cluster_id, uint32 node_id)
 {
 	if (memory->cluster_id == cluster_id && memory->node_id == node_id)
 		return;
-	(void) unlink(RELEASED_FILE);
 	memory->cluster_id = cluster_id;
 	memory->node_id = node_id;
 	pg_atomic_write_u64(&memory->floor, 0);

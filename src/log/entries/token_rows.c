@@ -25,7 +25,6 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
-#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "log/entries/chosen_log.h"
 #include "log/entries/token_memory.h"
@@ -33,7 +32,6 @@
 
 #define ROLE_SEED UINT64CONST(0x201E70CE00000006)
 
-static bool has_owner = false;	/* whether the last encoded entry has one */
 
 /* ---- the table ---- */
 
@@ -163,9 +161,6 @@ role_hash(void)
 uint32
 token_rows_put_owner(StringInfo buffer)
 {
-	has_owner = log_format_in_force() >= LOG_FORMAT_CHUNKS;
-	if (!has_owner)
-		return 0;
 	pq_sendbyte(buffer, WRITESET_TOKEN_OWNER);
 	pq_sendint64(buffer, 0);	/* no table */
 	pq_sendint64(buffer, role_hash());
@@ -177,8 +172,7 @@ token_rows_add_own(uint64 token, uint64 log_index)
 {
 	TokenRow	row = {.log_index = log_index, .owner = role_hash(), .is_committed = true};
 
-	if (has_owner)
-		add(token, &row);
+	add(token, &row);
 }
 
 void

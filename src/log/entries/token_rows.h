@@ -11,7 +11,7 @@
  * applies it, including the original session, inserts the row.  So the row has the entry's index,
  * and is the same on all nodes.
  *
- * The table is used from log format 3 on, once a client has used a key or another service
+ * The table is used once a client has used a key or another service
  * (api/services/services_worker.h).  Until then only certification finds keys, and it keeps the newest
  * CERTIFIER_TOKEN_CAPACITY.
  *

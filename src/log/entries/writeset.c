@@ -93,7 +93,7 @@ writeset_begin(StringInfo buffer)
 	buffer->data[WRITESET_FLAGS_OFFSET] = tag != 0 ? WRITESET_DATABASE : 0;
 	if (tag == 0)
 		return;
-	require_log_format(LOG_FORMAT_INSTANCE, "cannot replicate more than one database");
+	require_started_node();
 	pq_sendint32(buffer, tag);
 }
 
@@ -160,15 +160,6 @@ writeset_set_nonce(char *payload, uint64 nonce)
 void
 writeset_put_text(StringInfo buffer, const char *text)
 {
-	/* What the reader of an earlier release would reject must not commit. */
-	if (log_format_is_known_before(LOG_FORMAT_RAW_NAMES) && !pg_verifymbstr(text, (int) strlen(text), true))
-		ereport(ERROR,
-				(errcode(ERRCODE_CHARACTER_NOT_IN_REPERTOIRE),
-				 errmsg("cannot replicate a name that is not valid in encoding \"%s\"",
-						GetDatabaseEncodingName()),
-				 errdetail("A role or database was named in a database with another encoding, and a "
-						   "member of the cluster runs a release that rejects such names."),
-				 errhint("Rename the role or database, or upgrade all members to 1.4.")));
 	pq_sendint32(buffer, strlen(text));
 	appendBinaryStringInfo(buffer, text, strlen(text));
 }
@@ -228,7 +219,7 @@ void
 writeset_put_table_check(StringInfo buffer, uint64 table_id, bool gently)
 {
 	put_operation(buffer, WRITESET_TABLE_CHECK, table_id);
-	pq_sendbyte(buffer, (gently ? WRITESET_CHECK_GENTLY : 0) | (log_format_in_force() >= LOG_FORMAT_CHECK_BUT_NAMES ? WRITESET_CHECK_BUT_NAMES : 0));
+	pq_sendbyte(buffer, (gently ? WRITESET_CHECK_GENTLY : 0) | WRITESET_CHECK_BUT_NAMES);
 }
 
 void

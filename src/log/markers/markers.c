@@ -132,7 +132,7 @@ marker_parse(bool transactional, const char *prefix, Size size, const char *byte
 void
 marker_write_origin(void)
 {
-	if (XLogLogicalInfoActive() && log_format_in_force() >= LOG_FORMAT_ORIGIN_MARKERS)
+	if (XLogLogicalInfoActive() && node_has_started())
 		marker_write(&(Marker) {.kind = MARKER_ORIGIN});
 }
 
@@ -143,6 +143,6 @@ markers_in_write_sets(void)
 	 * Other nodes may serve cluster slots although the setting is off here.  Their table is replicated
 	 * before the first one can be created.
 	 */
-	return log_format_in_force() >= LOG_FORMAT_CLUSTER_SLOTS &&
+	return node_has_started() &&
 		(quorum_cluster_slots || service_table_is_replicated(SERVICE_SLOT));
 }

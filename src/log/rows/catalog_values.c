@@ -11,7 +11,6 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 
-#include "base/node/log_format.h"
 #include "log/rows/catalog_values.h"
 
 #define CONSTANT_TYPE ":consttype "
@@ -45,12 +44,6 @@ catalog_values_check(Oid type, const char *bytes, uint32 length)
 {
 	if (type != PG_NODE_TREEOID && !is_statistics(type))
 		return;
-	if (log_format_in_force() < LOG_FORMAT_CATALOG_VALUES)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot replicate a value of type %s", format_type_be(type)),
-				 errdetail("Not all members run this release."),
-				 errhint("Cast the column to text.")));
 
 	/*
 	 * On another node the OID may be that of another type, whose output function pg_get_expr() would

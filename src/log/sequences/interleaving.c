@@ -758,7 +758,7 @@ interleaving_end_join(void)
 		return;
 	pg_read_barrier();			/* interleaving_at_commit() sets its flag first */
 	if (pg_atomic_read_u32(needs_reconciling) == 0 &&
-		(share != 0 ? share == followed : log_format_in_force() < LOG_FORMAT_INTERLEAVING))
+		(share != 0 ? share == followed : !node_has_started()))
 		pg_atomic_write_u64(joined_at, GetCurrentTimestamp());
 }
 

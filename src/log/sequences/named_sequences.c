@@ -21,7 +21,6 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
-#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "log/sequences/interleaving.h"
 #include "log/sequences/named_sequences.h"
@@ -66,9 +65,6 @@ put_operation(StringInfo buffer, WriteSetOperation operation, Oid sequence, int6
 bool
 named_sequence_put_move(StringInfo buffer, Oid sequence, const SequenceMove *move)
 {
-	if (log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES)
-		return move->to.is_called &&
-			put_operation(buffer, WRITESET_NAMED_SEQUENCE, sequence, move->to.value);
 	if (!put_operation(buffer, WRITESET_SEQUENCE_MOVE, sequence, move->to.value))
 		return false;
 	pq_sendbyte(buffer, (move->to.is_called ? 0 : MOVE_NOT_CALLED) |
@@ -118,8 +114,6 @@ named_sequences_put_all(StringInfo buffer, bool is_multi_primary)
 	 * fall short of them.  So the next call of nextval() has to write a new reserve.
 	 */
 	sequence_reserves_drop_all();
-	if (log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES)
-		return;
 	catalog = table_open(SequenceRelationId, AccessShareLock);
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))

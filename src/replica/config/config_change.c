@@ -131,11 +131,6 @@ check_there(const MemberState *member, const char *const *change)
 				 errdetail_internal("%s", why_not)));
 		return;
 	}
-	if (peer_query(peer, "SELECT pg_catalog.to_regproc('quorum.check_config')", 0, NULL)->rows[0][0] == NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot check the change", member->node_name),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE there.")));
 	error_context_stack = &context;
 	(void) peer_query(peer, "SELECT quorum.check_config($1, $2, $3)", 3, change);
 	error_context_stack = context.previous;
@@ -207,9 +202,7 @@ change(const char *kind, const char *name, const char *value)
 	if (!superuser())
 		refuse_caller();
 	require_membership(&identity);
-	require_log_format(LOG_FORMAT_STORED_CONFIG, "cannot store the configuration");
-	if (name != NULL && strcmp(kind, CONFIG_SETTING) == 0 && setting_is_overridable(name))
-		require_log_format(LOG_FORMAT_STORED_DEFAULTS, "cannot store a default for this setting");
+	require_started_node();
 	(void) check_here(kind, name, value);
 	foreach(cell, other_data_nodes())
 		check_there(((PeerCall *) lfirst(cell))->member, parameters);

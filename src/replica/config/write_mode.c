@@ -33,11 +33,7 @@ write_mode_record(void)
 	StartTransactionCommand();
 	XactReadOnly = false;		/* the table is local, so a follower writes it too */
 	PushActiveSnapshot(GetTransactionSnapshot());
-
-	/* The table comes with extension 1.2, whose script fills in the mode of that moment. */
-	if (OidIsValid(get_relname_relid("write_mode", get_namespace_oid("quorum", true))))
-		run_sql(psprintf("UPDATE quorum.write_mode SET writes = '%s'"
-						 " WHERE writes IS DISTINCT FROM '%s'", name, name));
+	run_sql(psprintf("UPDATE quorum.write_mode SET writes = '%s' WHERE writes IS DISTINCT FROM '%s'", name, name));
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	recorded = writes;

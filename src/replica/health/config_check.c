@@ -5,8 +5,8 @@
  *
  * A problem's detail names settings and lines, never values: those can be secrets.
  *
- * The checksums in this file are those that release 1.3 compares, and must not change.  Later releases
- * compare what config_meaning.h adds.
+ * The checksums in this file depend on a value's spelling, and must be those of release 1.5.
+ * config_meaning.h adds those of its meaning.
  *
  * Process: the check worker.  Locks: ACCESS SHARE on system catalogs.
  */
@@ -204,74 +204,6 @@ checksum_of_setting(const char *name, const SqlResult *sources)
 	return checksum;
 }
 
-/* The order in which libraries are loaded depends on how a node was set up. */
-static uint32
-checksum_of_libraries(const char *name, const char *value)
-{
-	char	   *state;
-	uint32		checksum = 0;
-
-	for (char *item = strtok_r(pstrdup(value), ", ", &state); item != NULL; item = strtok_r(NULL, ", ", &state))
-		checksum += checksum_of_value(name, item);
-	return checksum;
-}
-
-/* Takes a row of the query in list_other_settings().  Returns false if the setting has its default. */
-static bool
-checksum_of_other(const SqlResult *found, uint64 row, const SqlResult *sources, uint32 *checksum)
-{
-	const char *name = sql_text(found, row, 0);
-	const char *written = sql_text(found, row, 1);
-	const char *boot_value = sql_text(found, row, 2);
-	const char *running = sql_text(found, row, 3);
-
-	/* This process may have loaded an extension's library on one node only, so take the text. */
-	if (boot_value == NULL || (strchr(name, '.') != NULL && strncmp(name, "quorum.", 7) != 0))
-	{
-		*checksum = checksum_of(written != NULL ? written : running);
-		return true;
-	}
-	if (running == NULL)
-		*checksum = checksum_of_setting(name, sources);
-	else if (strstr(name, "_preload_libraries") != NULL)
-		*checksum = checksum_of_libraries(name, running);
-	else
-		*checksum = checksum_of_value(name, running);
-	return *checksum != checksum_of_value(name, boot_value);
-}
-
-static void
-list_other_settings(const SqlResult *sources)
-{
-	SqlResult	found = query(
-		"SELECT name, f.setting, s.boot_val, s.setting"
-		" FROM (SELECT DISTINCT ON (1) lower(name) AS name, setting FROM pg_file_settings"
-		"       WHERE name IS NOT NULL ORDER BY 1, seqno DESC) f"
-		" FULL JOIN (SELECT lower(name) AS name, coalesce(boot_val, '') AS boot_val, CASE WHEN source IN"
-		"            ('configuration file', 'command line') THEN setting END AS setting"
-		"            FROM pg_settings) s USING (name)"
-		" WHERE f.setting IS NOT NULL OR s.setting IS NOT NULL ORDER BY name COLLATE \"C\"");
-	StringInfoData list;
-	StringInfoData rest;
-
-	initStringInfo(&list);
-	initStringInfo(&rest);
-	for (uint64 i = 0; i < found.row_count; i++)
-	{
-		const char *name = sql_text(&found, i, 0);
-		uint32		checksum;
-
-		/* Leave room for this entry, and for that of the rest. */
-		bool		fits = list.len + strlen(name) + 32 < DIGEST_OTHERS_BYTES && strlen(name) < 2 * NAMEDATALEN;
-
-		if (config_digest_is_other(name) && checksum_of_other(&found, i, sources, &checksum))
-			appendStringInfo(fits ? &list : &rest, " %s=%08x", name, checksum);
-	}
-	if (rest.len > 0)
-		appendStringInfo(&list, " " DIGEST_REST "=%08x", checksum_of(rest.data));
-	strlcpy(digest.others, list.data, sizeof(digest.others));
-}
-
 static void
 read_files(void)
 {
@@ -295,7 +227,6 @@ read_files(void)
 		else if (item->kind == PROBLEM_SETTINGS_DIFFER)
 			digest.values[i] = checksum_of_setting(item->name, &sources);
 	}
-	list_other_settings(&sources);
 	settings_digest_fill(&digest.meaning);
 	digest.count = digest.meaning.count = digest_item_count;
 	loaded_at = PgReloadTime;

@@ -11,18 +11,16 @@
  *		database u32 tag, text name, u32 number of options of CREATE DATABASE, and two texts for each.  A tagged database sends no L.
  *	 T	a table, as many as said: u64 table id, text schema, text name, u8 state, u32 origin node, u64 activated index (0: not known),
  *		u64 row count when it became active (PG_UINT64_MAX: not known), text shape, text definition.  One comes after those it refers to.
- *	 Then, in version 1 only, for each of them, in the same order:
- *	 R	rows: u32 count, and the rows as in a write set (writeset.h); none for an empty table
- *	 E	end of the table: u64 number of its rows, u32 number of sequences, for each u16 live column and u64 value
- *	 Z	the end: u64 number of frames before it; from log format 4 on, then perhaps a WRITESET_NEXT_XID (transaction/capture/effects/xid_floor.h),
+ *	 Z	the end: u64 number of frames before it; then perhaps a WRITESET_NEXT_XID (transaction/capture/effects/xid_floor.h),
  *		and a WRITESET_SEQUENCE_MOVE for each sequence (log/sequences/named_sequences.h)
  *
- * In version 2 the client then asks for what it wants of each table, in the same transaction, table by table:
+ * The client then asks for what it wants of each table, in the same transaction, table by table:
  *
  *	 send_sums	S: u32 number of buckets, for each u64 number of rows, u64 high and u64 low half of the sum of their hashes (table_checksum.h)
- *	 send_rows	R as above, for the rows of the buckets that were asked for, in any order, and E with their number
+ *	 send_rows	R: u32 count, and rows as in a write set (writeset.h), of the buckets that were asked for, in any order
+ *				E: u64 number of those rows, u32 number of sequences, for each u16 live column and u64 value
  *
- * In either version it then asks for each materialized view:
+ * It then asks for each materialized view:
  *
  *	 send_view	R and E, without sequences
  *
@@ -39,7 +37,6 @@
 #ifndef QUORUM_SNAPSHOT_FORMAT_H
 #define QUORUM_SNAPSHOT_FORMAT_H
 
-#define SNAPSHOT_VERSION_WHOLE 1	/* all rows of all tables in one go; only nodes up to 1.2 ask for it */
 #define SNAPSHOT_VERSION_PARTS 2
 #define SNAPSHOT_CRC_BYTES 4
 

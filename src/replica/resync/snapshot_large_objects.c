@@ -32,12 +32,6 @@ snapshot_copy_large_objects(SnapshotReceiver *receiver)
 	SnapshotFrameKind kind;
 	uint64		count = 0;
 
-	if (!peer_extension_is_at_least(receiver->peer, "1.2"))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the donor cannot send large objects"),
-				 errdetail("The donor's extension is older than version 1.2."),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on the donor.")));
 	snapshot_note_table("pg_catalog", "pg_largeobject");
 	large_object_unlink_all();
 	snapshot_ask(receiver, "CALL quorum.send_large_objects()");

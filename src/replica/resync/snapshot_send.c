@@ -81,7 +81,6 @@ typedef struct SentTable
 
 typedef struct Sender
 {
-	int			version;
 	uint64		cluster_id;
 	uint32		own_node_id;
 	uint64		index;
@@ -364,7 +363,7 @@ send_begin(Sender *sender)
 	StringInfoData frame;
 
 	send_frame_begin(&frame, SNAPSHOT_FRAME_BEGIN);
-	pq_sendint32(&frame, (uint32) sender->version);
+	pq_sendint32(&frame, SNAPSHOT_VERSION_PARTS);
 	pq_sendint64(&frame, sender->cluster_id);
 	pq_sendint32(&frame, sender->own_node_id);
 	pq_sendint64(&frame, sender->index);
@@ -457,21 +456,6 @@ send_table_end(FrameStream *stream, Oid relid, uint64 row_count)
 	send_frame(stream, &frame);
 }
 
-/* Version 1: the rows in the same go. */
-static void
-send_tables_whole(Sender *sender)
-{
-	for (int i = 0; i < sender->table_count; i++)
-	{
-		SentTable  *table = sender->order[i];
-		uint64		row_count;
-
-		if (!send_all_rows(&sender->stream, table->relid, &row_count))
-			send_report_rewritten(table->relid);
-		send_table_end(&sender->stream, table->relid, row_count);
-	}
-}
-
 static void
 send_everything(Sender *sender)
 {
@@ -490,8 +474,6 @@ send_everything(Sender *sender)
 	send_instance_frame(&sender->stream, sender->index);
 	for (int i = 0; i < sender->table_count; i++)
 		send_table(sender, sender->order[i]);
-	if (sender->version == SNAPSHOT_VERSION_WHOLE)
-		send_tables_whole(sender);
 	send_frame_begin(&frame, SNAPSHOT_FRAME_END);
 	pq_sendint64(&frame, sender->stream.frames);
 	if (own_database_tag() == 0)
@@ -542,11 +524,11 @@ send_check_request(NodeIdentity *identity, const char *procedure)
 static void
 check_versions(int32 version, const char *cluster_id, const NodeIdentity *identity)
 {
-	if (version < SNAPSHOT_VERSION_WHOLE || version > SNAPSHOT_VERSION_PARTS)
+	if (version != SNAPSHOT_VERSION_PARTS)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("unsupported table copy protocol version %d", version),
-				 errdetail("This node supports versions %d to %d.", SNAPSHOT_VERSION_WHOLE, SNAPSHOT_VERSION_PARTS)));
+				 errdetail("This node supports version %d.", SNAPSHOT_VERSION_PARTS)));
 	if (strcmp(cluster_id, psprintf(UINT64_FORMAT, identity->cluster_id)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -564,9 +546,8 @@ quorum_send_tables(PG_FUNCTION_ARGS)
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 					 errmsg("arguments of quorum.send_tables() must not be null")));
-	sender.version = PG_GETARG_INT32(0);
 	shmem_get_identity(&identity);
-	check_versions(sender.version, text_to_cstring(PG_GETARG_TEXT_PP(1)), &identity);
+	check_versions(PG_GETARG_INT32(0), text_to_cstring(PG_GETARG_TEXT_PP(1)), &identity);
 	send_check_request(&identity, "quorum.send_tables()");
 	sender.cluster_id = identity.cluster_id;
 	sender.own_node_id = identity.node_id;

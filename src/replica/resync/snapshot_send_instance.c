@@ -23,7 +23,6 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/instance.h"
-#include "base/node/log_format.h"
 #include "base/util/pinned_catalog.h"
 #include "ipc/positions/position.h"
 #include "ipc/proposals/turn.h"
@@ -132,14 +131,6 @@ share_snapshot(uint64 index)
 	return dsm_segment_handle(own_segment);
 }
 
-static bool
-allows_connections(Oid database)
-{
-	HeapTuple	row = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
-
-	return row != NULL && ((Form_pg_database) GETSTRUCT(row))->datallowconn;
-}
-
 /* Returns false for a database that the log does not name after that index. */
 static bool
 is_to_be_copied(const TaggedDatabase *database, uint64 index)
@@ -153,12 +144,6 @@ is_to_be_copied(const TaggedDatabase *database, uint64 index)
 	if (is_gone || stage != STAGE_NONE)
 		pinned_catalog_report_change(psprintf("Database \"%s\" is being created, adopted or dropped.", name));
 
-	if (!allows_connections(database->oid) && log_format_in_force() < LOG_FORMAT_CLOSED_DATABASES)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("database \"%s\" cannot be copied, because it does not accept connections", name),
-				 errdetail("A member of the cluster runs release 1.3 or older."),
-				 errhint("Set ALLOW_CONNECTIONS to true until the copy has ended.")));
 	return true;
 }
 

@@ -15,7 +15,6 @@
 #include "utils/fmgrprotos.h"
 
 #include "base/catalog/instance.h"
-#include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
@@ -25,7 +24,7 @@
 PG_FUNCTION_INFO_V1(quorum_hold_schemas);
 PG_FUNCTION_INFO_V1(quorum_schema_scripts);
 
-/* Receivers call it before their transaction, because a donor with release 1.1 locks out DDL here. */
+/* Receivers call it before their transaction. */
 Datum
 quorum_hold_schemas(PG_FUNCTION_ARGS)
 {
@@ -67,7 +66,7 @@ quorum_schema_scripts(PG_FUNCTION_ARGS)
 	{
 		Datum		values[2] = {
 			DirectFunctionCall1(namein, CStringGetDatum(lfirst(cell))),
-			CStringGetTextDatum(schema_dump(lfirst(cell), log_format_in_force() >= LOG_FORMAT_EXACT_COPY))
+			CStringGetTextDatum(schema_dump(lfirst(cell), true))
 		};
 		bool		nulls[2] = {false, false};
 

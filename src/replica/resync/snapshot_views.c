@@ -58,7 +58,6 @@ void
 snapshot_copy_views(SnapshotReceiver *receiver)
 {
 	PeerResult *views = peer_query(receiver->peer, views_query, 0, NULL);
-	bool		can_send = peer_extension_is_at_least(receiver->peer, "1.2");
 
 	for (int i = 0; i < views->row_count; i++)
 	{
@@ -70,15 +69,10 @@ snapshot_copy_views(SnapshotReceiver *receiver)
 			continue;			/* its schema is not replicated */
 
 		/* Old rows must not pass for current ones; to read an unpopulated view is an error. */
-		view_rows_renew(relid, is_populated && can_send);
+		view_rows_renew(relid, is_populated);
 		snapshot_note_table(view[1], view[2]);
-		if (is_populated && can_send)
+		if (is_populated)
 			copy_view(receiver, relid, atooid(view[0]));
-		else if (is_populated)
-			ereport(WARNING,
-					(errmsg("materialized view \"%s.%s\" is left unpopulated on this node", view[1], view[2]),
-					 errdetail("The donor's extension is older than version 1.2, and cannot send the rows."),
-					 errhint("Run REFRESH MATERIALIZED VIEW without CONCURRENTLY on a writable node.")));
 		copy_step_commit();
 	}
 	if (views->row_count > 0)

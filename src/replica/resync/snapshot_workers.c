@@ -71,8 +71,7 @@ typedef struct TableQueue
 
 /*
  * The tables that have failed in any attempt, the latest first.  They come first in later attempts,
- * right after the snapshot, because a donor of release 1.3 or older keeps no truncated file.  They
- * are known by name, because a table that is dropped and created again has another number.
+ * right after the snapshot.  They are known by name, because a table that is dropped and created again has another number.
  */
 static List *failed_names = NIL;	/* String *, in TopMemoryContext */
 
@@ -365,12 +364,8 @@ share_snapshot(TableQueue *queue, const SnapshotReceiver *receiver)
 	SnapshotReceiver own = {.peer = receiver->peer};
 	PeerConnection *second;
 
-	/*
-	 * After signs of damage the copy takes the plainest way.  A donor before version 1.2 sends rows
-	 * only on the connection that has listed the tables.
-	 */
-	if (quorum_copy_workers == 0 || !receiver->may_compare ||
-		!peer_extension_is_at_least(receiver->peer, "1.2"))
+	/* After signs of damage the copy takes the plainest way. */
+	if (quorum_copy_workers == 0 || !receiver->may_compare)
 		return own;
 	second = try_to_connect(&queue->donor);
 	if (second == NULL)

@@ -242,8 +242,6 @@ list_rows(const char *query)
 static void
 remove_unwanted(const char *unused)
 {
-	if (!registry_is_installed())
-		return;
 	registry_catch_up();
 	local_copies_remove_unwanted();
 }
@@ -258,11 +256,6 @@ list_to_take_over(const char *unused)
 static void
 take_over(const char *id)
 {
-	if (!registry_is_installed())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the extension on the leader is older than version 1.2"),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on each node.")));
 	(void) local_copy_take_over(id);
 }
 
@@ -285,9 +278,7 @@ record_error(const char *id)
 static void
 list_own_subscriptions(const char *unused)
 {
-	list_rows(registry_is_installed() ?
-			  "SELECT s.oid FROM pg_subscription AS s WHERE " IN_THIS_DATABASE " AND NOT " IS_COPY :
-			  "SELECT s.oid FROM pg_subscription AS s WHERE " IN_THIS_DATABASE);
+	list_rows("SELECT s.oid FROM pg_subscription AS s WHERE " IN_THIS_DATABASE " AND NOT " IS_COPY);
 }
 
 static void

@@ -121,11 +121,6 @@ prepare_name(const char *name)
 	row = find_by_name(name);
 	if (row.row_count > 0 && sql_number(&row, 0, 2) == 0)
 		report_elsewhere(name, sql_text(&row, 0, 1));
-	if (!registry_is_installed())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("subscription \"%s\" needs version 1.2 of the extension on this node", name),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE.")));
 	local_copies_remove_unwanted();
 	if (row.row_count > 0)
 		(void) local_copy_take_over(sql_text(&row, 0, 0));

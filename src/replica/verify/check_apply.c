@@ -46,7 +46,7 @@ active_table(uint64 table_id)
 	return table != NULL && table->state == REPLICATED_TABLE_ACTIVE ? table : NULL;
 }
 
-/* An older build counts values that name objects.  Then its sum of a table that has some says nothing about the one from here. */
+/* A request of log format 2 counts values that name objects.  Then the sum of a table that has some says nothing about the one from here. */
 static bool
 is_comparable(const ReplicatedTable *table, uint8 flags)
 {

@@ -170,14 +170,17 @@ compare_snapshots(PeerConnection *peer)
 		NodeDefinitions *there = definitions_ask(peer, "", "", 0);
 		NodeDefinitions here = {PG_MAJORVERSION_NUM, NIL};
 
-		if (there == NULL || there->lines == NIL)
+		if (there->lines == NIL)
 			return;
 		here.lines = definitions_of_schema("", NULL);
 		differences = verify_all_definitions(peer, &here, there);
 	}
 	if (own_database_tag() == 0 && !database_is_replicated())
-		result.has_marked_tables = verify_marked_tables(peer, MARKED_TABLES, &differences) &&
-			verify_marked_tables(peer, MARKED_ACCESS, &of_access) && list_marked_tables() != NIL;
+	{
+		verify_marked_tables(peer, MARKED_TABLES, &differences);
+		verify_marked_tables(peer, MARKED_ACCESS, &of_access);
+		result.has_marked_tables = list_marked_tables() != NIL;
+	}
 	pinned_catalog_check_files();
 	if (differences != NIL)
 		describe(differences, result.difference);

@@ -21,7 +21,6 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "base/util/worker_step.h"
@@ -202,8 +201,7 @@ may_compare(uint32 leader_id, const KnownNode *nodes, int node_count)
 
 	return node_count > 0 && nodes[0].report.copy_state == COPY_NONE &&
 		nodes[0].report.trouble != TROUBLE_STOPPED && nodes[0].report.trouble != TROUBLE_NOT_APPLYING &&
-		known_nodes_find(leader_id, &leader) && known_node_is_fresh(&leader) &&
-		leader.report.newest_log_format >= LOG_FORMAT_SCHEMA_CHECK;
+		known_nodes_find(leader_id, &leader) && known_node_is_fresh(&leader);
 }
 
 static void

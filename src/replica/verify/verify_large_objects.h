@@ -30,7 +30,7 @@ typedef struct LargeObjectComparison
 	TableSum	correction;		/* this node's sum plus this is the peer's */
 } LargeObjectComparison;
 
-/* The peer needs extension 1.2.  Leaves its quorum.read_consistency at 'local'. */
+/* Leaves the peer's quorum.read_consistency at 'local'. */
 extern LargeObjectComparison large_objects_compare(PeerConnection *peer);
 
 /* For messages: "large objects 1, 2 and 7 more".  The set must not be empty. */

@@ -8,7 +8,7 @@
  * up with each other.  Nothing enters the log, and nothing follows from a difference.
  *
  * Marked tables are asked for separately.  They must stay out of the answer for "all that is
- * replicated", which older releases and copies compare with their own.
+ * replicated", which copies compare with their own.
  *
  * Locks: SHARE on quorum.replicated_schema, or ACCESS SHARE on one relation, while reading.
  */
@@ -54,7 +54,6 @@ typedef struct Comparison
 	const char *relation_name;
 	const MemberState *member;
 	const char *outcome;
-	bool		omits_marked_tables;	/* the member's release cannot describe them */
 	List	   *differences;	/* DefinitionDifference, with this node first */
 	PeerConnection *peer;
 } Comparison;
@@ -139,8 +138,8 @@ read_and_unlock(const char *schema_name, const char *relation_name, Oid marked_t
 }
 
 /*
- * Locks one table at a time, so that local DDL neither waits nor is waited for.  The first line tells
- * the answer of a node without marked tables from that of an older release, which is empty.
+ * Locks one table at a time, so that local DDL neither waits nor is waited for.  Release 1.5 expects
+ * the first line.
  */
 static List *
 read_marked_tables(const char *parts)
@@ -200,7 +199,7 @@ quorum_definition_lines(PG_FUNCTION_ARGS)
 		catalog_pin();
 	catch_up((uint64) Max(PG_GETARG_INT64(2), 0));
 	lines = read_definitions(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)));
-	foreach(cell, definitions_for_peers(lines))
+	foreach(cell, lines)
 	{
 		const DefinitionLine *line = lfirst(cell);
 		Datum		values[] = {
@@ -249,17 +248,14 @@ verify_all_definitions(PeerConnection *peer, const NodeDefinitions *here, const 
 	return differences;
 }
 
-bool
+void
 verify_marked_tables(PeerConnection *peer, const char *parts, List **differences)
 {
 	NodeDefinitions here = {PG_MAJORVERSION_NUM, read_marked_tables(parts)};
 	NodeDefinitions *there = definitions_ask(peer, "", parts, catalog_is_pinned() ? 0 : turn_applied_index());
 
-	if (there == NULL || there->lines == NIL)
-		return false;
 	*differences = list_concat(*differences, definitions_compare_both_ways(&here, there));
 	definitions_sort(*differences);
-	return true;
 }
 
 static void
@@ -270,24 +266,19 @@ catch_up_with(PeerConnection *peer)
 	catch_up(strtou64(position->rows[0][0], NULL, 10));
 }
 
-/* Returns false if the member's extension is too old for any comparison. */
-static bool
-compare_once(Comparison *comparison, PeerConnection *peer, List **found)
+static List *
+compare_once(Comparison *comparison, PeerConnection *peer)
 {
 	NodeDefinitions here = {PG_MAJORVERSION_NUM, read_definitions(comparison->schema_name, comparison->relation_name)};
 	NodeDefinitions *there = definitions_ask(peer, comparison->schema_name, comparison->relation_name,
 											 turn_applied_index());
+	List	   *found;
 
-	if (there == NULL)
-		return false;
 	if (comparison->relation_name[0] != '\0')
-		*found = definitions_compare_both_ways(&here, there);
-	else
-	{
-		*found = verify_all_definitions(peer, &here, there);
-		comparison->omits_marked_tables = !verify_marked_tables(peer, MARKED_TABLES, found);
-	}
-	return true;
+		return definitions_compare_both_ways(&here, there);
+	found = verify_all_definitions(peer, &here, there);
+	verify_marked_tables(peer, MARKED_TABLES, &found);
+	return found;
 }
 
 static void
@@ -302,13 +293,8 @@ compare_in_rounds(void *argument)
 	for (int round = 0; round < (was_quiet ? ROUNDS : ROUNDS_BESIDE_DDL); round++)
 	{
 		uint64		changes = read_round_all_catalog_changes();
-		List	   *found;
+		List	   *found = compare_once(comparison, peer);
 
-		if (!compare_once(comparison, peer, &found))
-		{
-			comparison->outcome = "skipped";
-			break;
-		}
 		comparison->differences = round == 0 ? found : lasting_differences(comparison->differences, found);
 		comparison->outcome = comparison->differences != NIL ? "differs" : "equal";
 		if (comparison->differences == NIL)
@@ -408,10 +394,6 @@ quorum_verify_schema(PG_FUNCTION_ARGS)
 		Comparison	comparison = {"", "", ((PeerCall *) lfirst(call))->member, .outcome = "missing"};
 
 		compare_with_member(&comparison);
-		if (comparison.omits_marked_tables && list_marked_tables() != NIL)
-			ereport(NOTICE,
-					(errmsg("marked tables were not compared with node \"%s\"", comparison.member->node_name),
-					 errdetail("That node runs a release older than 1.4.")));
 		if (comparison.differences == NIL)
 			put_row(result, &comparison, NULL);
 		foreach(cell, comparison.differences)

@@ -19,13 +19,10 @@ extern List *verify_all_definitions(PeerConnection *peer, const NodeDefinitions 
 
 /* As a relation's name without a schema, these stand for parts of all marked tables. */
 #define MARKED_TABLES "*"		/* the shared ones */
-#define MARKED_ACCESS "*access" /* see definitions_of_marked_access(); since release 1.5 */
+#define MARKED_ACCESS "*access" /* see definitions_of_marked_access() */
 
-/*
- * Adds the differences in those parts to the list.  Returns false if the peer's release cannot describe
- * them, as none before 1.4 can.
- */
-extern bool verify_marked_tables(PeerConnection *peer, const char *parts, List **differences);
+/* Adds the differences in those parts to the list. */
+extern void verify_marked_tables(PeerConnection *peer, const char *parts, List **differences);
 
 /* The OIDs of the users' marked tables. */
 extern List *list_marked_tables(void);

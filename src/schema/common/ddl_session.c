@@ -18,7 +18,6 @@
 #include "utils/guc_tables.h"
 #include "utils/varlena.h"
 
-#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "base/util/compat_settings.h"
 #include "schema/common/ddl_session.h"
@@ -112,8 +111,7 @@ existing_search_path(const char *setting, const char *role)
 	ListCell   *cell;
 	StringInfoData path;
 
-	/* Before that format, SET search_path FROM CURRENT relies on the setting as it is. */
-	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT || !SplitIdentifierString(pstrdup(setting), ',', &names))
+	if (!SplitIdentifierString(pstrdup(setting), ',', &names))
 		return setting;
 	initStringInfo(&path);
 	foreach(cell, names)
@@ -177,8 +175,6 @@ ddl_session_note_current(DdlStatement *statement)
 {
 	ListCell   *cell;
 
-	if (log_format_in_force() < LOG_FORMAT_FROM_CURRENT)
-		return;
 	foreach(cell, current_clauses(statement->node))
 	{
 		VariableSetStmt *clause = lfirst(cell);

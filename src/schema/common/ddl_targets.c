@@ -38,7 +38,6 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "schema/common/ddl_effects.h"
@@ -136,8 +135,7 @@ ddl_target_operator_family(DdlStatement *statement)
 	List	   *name = lcons(makeString(alter->amname), list_copy(alter->opfamilyname));
 	ObjectAddress address;
 
-	if (!log_format_is_known_before(LOG_FORMAT_FAMILIES_AND_DEPENDS) &&
-		find_object(OBJECT_OPFAMILY, (Node *) name, &address))
+	if (find_object(OBJECT_OPFAMILY, (Node *) name, &address))
 		note_own_or_builtin(&address);
 }
 
@@ -149,8 +147,6 @@ ddl_target_dependent(DdlStatement *statement)
 	Relation	relation = NULL;
 	ObjectAddress address;
 
-	if (log_format_is_known_before(LOG_FORMAT_FAMILIES_AND_DEPENDS))
-		return;
 	address = get_object_address_rv(alter->objectType, alter->relation, copyObject((List *) alter->object),
 									&relation, AccessShareLock, false);
 	if (relation != NULL)

@@ -26,7 +26,6 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_text.h"
@@ -180,7 +179,7 @@ text_of_table(Oid relid, const IntoClause *into)
 		appendStringInfo(&text, " USING %s", quote_identifier(get_am_name(relation->rd_rel->relam)));
 	if (into != NULL)
 		append_options(&text, into->options);
-	if (into != NULL && into->tableSpaceName != NULL && log_format_in_force() >= LOG_FORMAT_QUERY_TABLESPACE)
+	if (into != NULL && into->tableSpaceName != NULL)
 		appendStringInfo(&text, " TABLESPACE %s", quote_identifier(into->tableSpaceName));
 	table_close(relation, NoLock);
 	return text.data;

@@ -41,7 +41,6 @@
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/identity.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -67,18 +66,6 @@ our_extension(void)
 	return get_extension_oid("pg_quorum", true);
 }
 
-/* A node of release 1.1 would apply the statement to its extension. */
-static void
-require_guard_on_all_nodes(void)
-{
-	if (!am_apply_worker && is_member() && log_format_in_force() < LOG_FORMAT_EXTENSION_GUARD)
-		ereport(ERROR,
-				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
-				 errmsg("statement would affect extension \"pg_quorum\" on other nodes"),
-				 errdetail("Not all members of the cluster run release 1.2 or later."),
-				 errhint("Finish the rolling upgrade, and run the statement again.")));
-}
-
 /* ---- its schema ---- */
 
 static Oid
@@ -95,9 +82,6 @@ schema_of_extension(Oid extension)
 static void
 move_to_catalog(Oid extension, Oid schema)
 {
-	if (schema_is_replicated(schema))
-		require_guard_on_all_nodes();
-
 	/* Another session may be dropping the same schema. */
 	LockDatabaseObject(ExtensionRelationId, extension, 0, ExclusiveLock);
 	if (schema_of_extension(extension) == schema)
@@ -189,8 +173,6 @@ take_extension_from(Oid extension, Oid role)
 
 	if (script == NULL && !role_owns(role, ExtensionRelationId, extension))
 		return;
-	if (database_is_replicated())
-		require_guard_on_all_nodes();
 
 	LockDatabaseObject(ExtensionRelationId, extension, 0, ExclusiveLock);
 	if (script != NULL)

@@ -11,7 +11,6 @@
 #include "utils/memutils.h"
 
 #include "base/catalog/local_objects.h"
-#include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_targets.h"
 #include "schema/common/security_labels.h"
@@ -21,8 +20,7 @@
 static bool
 needs_provider(const DdlStatement *statement)
 {
-	return castNode(SecLabelStmt, statement->node)->provider == NULL &&
-		log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS;
+	return castNode(SecLabelStmt, statement->node)->provider == NULL;
 }
 
 /* The providers and labels of the statement's object, in turn. */
@@ -109,10 +107,7 @@ security_labels_adapt(DdlStatement *statement)
 	if (label->provider == NULL)
 		return;					/* the entry is of an earlier log format */
 	statement->stop = label->provider[0] == '\0';
-
-	/* Before that format, a second provider would break the statements that name none. */
-	if (!statement->stop &&
-		(statement->record.statement == NULL || log_format_in_force() >= LOG_FORMAT_SECURITY_LABELS))
+	if (!statement->stop)
 		security_labels_allow(label);
 }
 

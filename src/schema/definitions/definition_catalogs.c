@@ -79,7 +79,6 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/util/compat.h"
 #include "base/util/compat_replication.h"
@@ -375,7 +374,7 @@ list_narrow_sequence(const CatalogRow *row, const char *column)
 	const FormData_pg_attribute *attribute = FORM(pg_attribute, row);
 	ListCell   *cell;
 
-	if ((!attribute->atthasdef && attribute->attidentity == '\0') || log_format_in_force() < LOG_FORMAT_SEQUENCE_TYPES)
+	if (!attribute->atthasdef && attribute->attidentity == '\0')
 		return NIL;
 	foreach(cell, getOwnedSequences(attribute->attrelid))
 	{

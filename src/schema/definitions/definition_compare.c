@@ -144,10 +144,7 @@ definitions_ask(PeerConnection *peer, const char *schema_name, const char *relat
 	NodeDefinitions *node = palloc0(sizeof(NodeDefinitions));
 	PeerResult *answer;
 
-	answer = peer_query(peer, "SELECT current_setting('server_version_num')::int / 10000"
-						" WHERE to_regproc('quorum.definition_lines') IS NOT NULL", 0, NULL);
-	if (answer->row_count == 0)
-		return NULL;
+	answer = peer_query(peer, "SELECT current_setting('server_version_num')::int / 10000", 0, NULL);
 	node->major_version = atoi(answer->rows[0][0]);
 	answer = peer_query(peer, "SELECT object, property, value, kind, is_optional"
 						" FROM quorum.definition_lines($1, $2, $3) AS line WHERE line IS NOT NULL",

@@ -39,7 +39,7 @@ extern char *definition_difference_text(const DefinitionDifference *difference, 
 
 /*
  * The peer's definitions of a relation, or of all that is replicated if the names are empty, once
- * it has applied the log up to the index.  Returns NULL if its extension is older than 1.2.
+ * it has applied the log up to the index.
  */
 extern NodeDefinitions *definitions_ask(PeerConnection *peer, const char *schema_name,
 										const char *relation_name, uint64 after_index);

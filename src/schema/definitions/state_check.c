@@ -11,7 +11,6 @@
 #include "access/transam.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "schema/definitions/definition_text.h"
 #include "schema/definitions/state_check.h"
@@ -169,11 +168,8 @@ compare_memberships(PeerConnection *peer, const NodeDefinitions *here, const Nod
 List *
 state_check_compare(PeerConnection *peer, const NodeDefinitions *here, const NodeDefinitions *there)
 {
-	List	   *differences = NIL;
+	List	   *differences = compare_indexes(peer, here, there);
 
-	/* Release 1.1 left both to each node. */
-	if (log_format_in_force() >= LOG_FORMAT_DDL_STEPS)
-		differences = compare_indexes(peer, here, there);
 	if (database_capture_is_complete())
 		differences = list_concat(differences, compare_memberships(peer, here, there));
 	return differences;

@@ -21,7 +21,6 @@
 #include "utils/syscache.h"
 
 #include "base/catalog/local_objects.h"
-#include "base/node/log_format.h"
 #include "base/util/internal_query.h"
 #include "schema/common/schema_script.h"
 #include "schema/dump/column_order.h"
@@ -55,33 +54,9 @@ const char	column_order_query[] =
 	" (SELECT string_agg(format(', %L', attname), '' ORDER BY attnum)" OWN_COLUMNS ")), ''), '')"
 	DUMPED_RELATIONS;
 
-/*
- * A child whose columns are not those of its parents, followed by its own.  pg_dump lists the parents
- * in the physical order of pg_inherits.
- */
-static const char reordered_query[] =
-	"SELECT c.oid::regclass" DUMPED_RELATIONS " AND NOT c.relispartition"
-	" AND c.oid IN (SELECT inhrelid FROM pg_inherits)"
-	" AND ARRAY(SELECT attname" OWN_COLUMNS " ORDER BY attnum) <> ARRAY("
-	"  SELECT attname FROM (SELECT a.attname, row_number() OVER (ORDER BY p.place, a.attnum) AS place"
-	"   FROM (SELECT inhparent, ctid FROM pg_inherits WHERE inhrelid = c.oid"
-	"    UNION ALL SELECT c.oid, NULL) AS p (oid, place)"
-	"   JOIN pg_attribute AS a ON a.attrelid = p.oid AND a.attnum > 0 AND NOT a.attisdropped) AS merged"
-	"  GROUP BY attname ORDER BY min(place))";
-
 char *
 column_order_statements(const char *schema_name)
 {
-	char	   *child = NULL;
-
-	if (log_format_in_force() < LOG_FORMAT_COLUMN_ORDER)
-		child = internal_query_value(reordered_query, TEXT_PARAMETER(schema_name));
-	if (child != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot replicate table %s until all nodes run pg_quorum 1.2", child),
-				 errdetail("Older nodes would create the columns of this inheritance child in another order."),
-				 errhint("Finish the rolling upgrade, and call this function again.")));
 	return internal_query_value(column_order_query, TEXT_PARAMETER(schema_name));
 }
 

@@ -4,7 +4,7 @@
  *
  * Rows and composite values are replicated by column position.  pg_dump does not preserve positions:
  * it prints an inheritance child's own columns only, and CREATE TABLE puts the inherited ones first.
- * So the order is sent with the script, as statements that release 1.1 ignores:
+ * So the order is sent with the script, as these statements:
  *
  *		SELECT 'column order', schema, relation, column, ...;
  *

@@ -34,7 +34,6 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
@@ -366,16 +365,6 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 }
 
 void
-schema_apply_lock(void)
-{
-	if (!replicated_schemas_lock(RowExclusiveLock))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_NEEDS_UPDATE),
-				 errmsg("the cluster has replicated schemas, which the installed extension version does not support"),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE on this node. Apply then resumes automatically.")));
-}
-
-void
 schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint32 origin_node)
 {
 	DdlRecord	statement;
@@ -384,13 +373,11 @@ schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint
 	if (operation == WRITESET_DDL)
 	{
 		ddl_record_read(reader, &statement);
-		if (statement.marked_tables != NIL)
-			table_history_require();
-		schema_apply_lock();
+		(void) replicated_schemas_lock(RowExclusiveLock);
 		ddl_replay_record(&statement, origin_node);
 		return;
 	}
-	schema_apply_lock();
+	(void) replicated_schemas_lock(RowExclusiveLock);
 	if (operation == WRITESET_VIEW_ROWS)
 	{
 		view_rows_apply(reader);

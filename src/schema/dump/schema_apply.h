@@ -15,9 +15,6 @@
 /* Reads and applies the body of a WRITESET_DDL, WRITESET_SCHEMA or WRITESET_VIEW_ROWS. */
 extern void schema_apply_operation(WriteSetReader *reader, WriteSetOperation operation, uint32 origin_node);
 
-/* Blocks dumps until the transaction ends.  Fails if the installed extension is too old. */
-extern void schema_apply_lock(void);
-
 /* Runs the record's script.  In a copy in steps (copy_steps.h), this commits in between. */
 extern void schema_apply_script(SchemaRecord *record);
 

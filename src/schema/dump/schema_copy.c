@@ -36,16 +36,6 @@
 
 /* ---- asking the donor ---- */
 
-bool
-schema_copy_hold(PeerConnection *peer)
-{
-	if (!peer_extension_is_at_least(peer, "1.1"))
-		return false;
-	(void) peer_query(peer, "SELECT quorum.hold_schemas()", 0, NULL);
-	return true;
-}
-
-/* Reads the donor's catalog directly, so that a donor of any release can answer. */
 static bool
 donor_is_complete(PeerConnection *peer)
 {
@@ -151,7 +141,7 @@ schema_copy_try(const List *schemas, const CopyLocks *locks)
 	{
 		ListCell   *cell;
 
-		schema_apply_lock();
+		(void) replicated_schemas_lock(RowExclusiveLock);
 		foreach(cell, schemas)
 		{
 			const SchemaRecord *record = lfirst(cell);
@@ -200,7 +190,7 @@ schema_copy_install(List *schemas, const CopyLocks *locks, LocalLoss allowed)
 
 	if (schemas == NIL && !replicated_schemas_exist())
 		return;
-	schema_apply_lock();
+	(void) replicated_schemas_lock(RowExclusiveLock);
 	foreach(cell, schemas)
 	{
 		SchemaRecord *record = lfirst(cell);
@@ -246,7 +236,7 @@ schema_copy_install_roles(const List *schemas)
 	head = pnstrdup(roles.script, schema_dump_definitions(roles.script) - roles.script);
 	roles.script = schema_script_without(head, is_about_contents, NULL);
 	roles.keeps_definitions = true;
-	schema_apply_lock();
+	(void) replicated_schemas_lock(RowExclusiveLock);
 	schema_apply_script(&roles);
 }
 

@@ -15,14 +15,7 @@
 #include "schema/dump/schema_rebuild.h"
 #include "transaction/remote/peer_query.h"
 
-/*
- * Call this before starting a transaction on the donor. A donor with release 1.1 then blocks DDL
- * until schema_copy_ask() has read the schemas. Returns false if the donor's extension is too old
- * to have replicated schemas.
- */
-extern bool schema_copy_hold(PeerConnection *peer);
-
-/* Must be that transaction's first query. Returns SchemaRecords (ddl_record.h) without tables. */
+/* Must be the first query of the donor's transaction. Returns SchemaRecords (ddl_record.h) without tables. */
 extern List *schema_copy_ask(PeerConnection *peer);
 
 /*

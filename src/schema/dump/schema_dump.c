@@ -34,7 +34,6 @@
 
 #include "base/catalog/instance.h"
 #include "base/catalog/local_objects.h"
-#include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/pinned_catalog.h"
@@ -233,8 +232,6 @@ make_command(const char *schema_name, bool with_details)
 	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces");
 	if (catalog_is_pinned())
 		append_argument(&command, psprintf("--snapshot=%s", ExportSnapshot(pinned_snapshot)));
-	if (log_format_in_force() < LOG_FORMAT_SECURITY_LABELS)
-		appendStringInfoString(&command, " --no-security-labels");
 	if (schema_name[0] != '\0')
 	{
 		appendStringInfoString(&command, " --no-publications");
@@ -413,7 +410,7 @@ statement_for_public(void)
 	if (OidIsValid(get_namespace_oid("public", true)))
 		return "CREATE SCHEMA public AUTHORIZATION pg_database_owner"
 			" GRANT USAGE ON SCHEMA public TO PUBLIC;";
-	return log_format_in_force() >= LOG_FORMAT_EXTENSION_GUARD ? "DROP SCHEMA public;" : "";
+	return "DROP SCHEMA public;";
 }
 
 char *

@@ -2,7 +2,7 @@
  * script_details.h
  *	  What a script carries beyond pg_dump's output, so that a copy is exact (P17).
  *
- * From LOG_FORMAT_EXACT_COPY on, the definitions in a script are preceded by
+ * From log format 5 on, the definitions in a script are preceded by
  *
  *		SELECT 'exact copy', major version;
  *

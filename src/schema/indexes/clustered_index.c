@@ -5,8 +5,7 @@
  * CLUSTER rewrites a table on one node, but also marks the index for later runs, and that mark is a
  * part of the schema.  So each transaction of the statement restores the marks that it has changed.
  * At the end, a node that may write sets them again with ALTER TABLE ... CLUSTER ON, which is
- * replicated like any other DDL.  Before LOG_FORMAT_CLUSTER_MARK the mark stays on this node, because
- * an older replica would stop if the index is invalid there.
+ * replicated like any other DDL.
  *
  * Process: client backend.  Locks: the statement's, and then those of ALTER TABLE.
  */
@@ -170,8 +169,7 @@ clustered_index_utility(UtilityCall *call)
 
 	if (!IsA(statement, RepackStmt) || statement->indexname == NULL || am_apply_worker ||
 		creating_extension || quorum_ddl == DDL_LOCAL || !IsTransactionState() ||
-		!in_quorum_database() || !replicated_schemas_exist() ||
-		log_format_is_known_before(LOG_FORMAT_CLUSTER_MARK))
+		!in_quorum_database() || !replicated_schemas_exist())
 	{
 		utility_goes_on(call);
 		return;

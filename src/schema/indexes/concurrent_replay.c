@@ -37,7 +37,6 @@
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "base/util/attempt.h"
 #include "base/util/catalog_scan.h"
@@ -448,7 +447,6 @@ static const char pending_detaches_query[] =
 char *
 concurrent_replay_script(const char *schema_name)
 {
-	bool		has_steps = log_format_in_force() >= LOG_FORMAT_DDL_STEPS;
 	List	   *rows = internal_query_texts(invalid_indexes_query, TEXT_PARAMETER(schema_name));
 	StringInfoData script;
 	ListCell   *cell;
@@ -461,13 +459,11 @@ concurrent_replay_script(const char *schema_name)
 		bool		is_left_invalid = index_state(atooid(list_nth(rows, i))) == INDEX_LEFT_INVALID;
 
 		/* The others are valid in the cluster, and only this node has not built them. */
-		if (has_steps || !is_left_invalid)
-			appendStringInfo(&script, "%.*s%s%s;%s\n", (int) (name - definition), definition,
-							 is_left_invalid ? "CONCURRENTLY " : "", name, (char *) list_nth(rows, i + 2));
+		appendStringInfo(&script, "%.*s%s%s;%s\n", (int) (name - definition), definition,
+						 is_left_invalid ? "CONCURRENTLY " : "", name, (char *) list_nth(rows, i + 2));
 	}
-	if (has_steps)
-		foreach(cell, internal_query_texts(pending_detaches_query, TEXT_PARAMETER(schema_name)))
-			appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
+	foreach(cell, internal_query_texts(pending_detaches_query, TEXT_PARAMETER(schema_name)))
+		appendStringInfo(&script, "%s\n", (char *) lfirst(cell));
 	return script.data;
 }
 

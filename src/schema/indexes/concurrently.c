@@ -20,7 +20,6 @@
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/log_format.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
@@ -90,22 +89,6 @@ is_concurrent_statement(Node *statement)
 	const bool *flag = concurrent_flag(statement);
 
 	return flag != NULL && *flag && relation_has_replicated_schema(target_of(statement));
-}
-
-PlannedStmt *
-concurrently_if_possible(PlannedStmt *statement)
-{
-	Node	   *node = statement->utilityStmt;
-
-	if (log_format_in_force() >= LOG_FORMAT_DDL_STEPS || !is_concurrent_statement(node) ||
-		(IsA(node, IndexStmt) && !((IndexStmt *) node)->unique))
-		return statement;
-	statement = copyObject(statement);
-	*concurrent_flag(statement->utilityStmt) = false;
-	ereport(NOTICE,
-			(errmsg("statement runs without CONCURRENTLY in a replicated schema"),
-			 errdetail("Some nodes do not run pg_quorum 1.2 yet.")));
-	return statement;
 }
 
 /* ---- the other nodes ---- */

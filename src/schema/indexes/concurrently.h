@@ -28,9 +28,6 @@
 /* Does the statement say CONCURRENTLY, and is its relation in a replicated schema? */
 extern bool is_concurrent_statement(Node *statement);
 
-/* Before LOG_FORMAT_DDL_STEPS only a plain index can be built so.  Returns the statement to run. */
-extern PlannedStmt *concurrently_if_possible(PlannedStmt *statement);
-
 /* Before the statement runs.  concurrently_lock_step() may replace the text in its record. */
 extern void concurrently_begin(Node *statement, DdlRecord *record);
 

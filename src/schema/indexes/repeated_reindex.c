@@ -26,7 +26,6 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "schema/indexes/repeated_reindex.h"
 #include "tables/indexes/reindex_queue.h"
@@ -37,7 +36,7 @@
 static bool
 replicas_repeat(void)
 {
-	return log_format_in_force() >= LOG_FORMAT_REINDEX && database_capture_is_complete();
+	return database_capture_is_complete();
 }
 
 static void

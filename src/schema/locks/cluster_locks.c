@@ -30,7 +30,6 @@
 #include "utils/lsyscache.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "ipc/proposals/turn.h"
@@ -292,7 +291,7 @@ cluster_locks_await_holders(const List *tables, bool with_dependents)
 {
 	List	   *calls;
 
-	if (tables == NIL || log_format_in_force() < LOG_FORMAT_DDL_STEPS)
+	if (tables == NIL)
 		return;
 
 	/* On a node that does not answer, apply aborts them after the grace period. */

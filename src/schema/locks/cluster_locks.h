@@ -28,7 +28,7 @@ extern void cluster_locks_take(const List *tables);
 
 /*
  * Takes no lock, but waits for the transactions on other nodes that hold conflicting locks. Works
- * in both write modes, and does nothing before log format 4. Interruptible, and bounded by
+ * in both write modes. Interruptible, and bounded by
  * lock_timeout. remote_waits.h explains the exceptions. with_dependents includes the local relations
  * that depend on a marked table.
  */

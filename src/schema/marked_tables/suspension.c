@@ -80,11 +80,6 @@ suspension_apply(WriteSetReader *reader, uint64 table_id)
 	int			start = reader->data.cursor;
 	StringInfoData operation;
 
-	if (!suspended_tables_are_supported())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("suspending a table needs version 1.5 of extension \"pg_quorum\""),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE.")));
 	if (!relation_is_marked(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_TABLE),

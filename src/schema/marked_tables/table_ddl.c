@@ -143,11 +143,7 @@ table_ddl_obstacle(const TableStatement *statement)
 {
 	ListCell   *cell;
 
-	if (log_format_in_force() == 0)
-		report_node_not_started();
-	if (log_format_in_force() < LOG_FORMAT_TABLE_DDL || !table_history_exists())
-		return "Upgrade all nodes to pg_quorum 1.4 or later, and run ALTER EXTENSION pg_quorum UPDATE on each. "
-			"The statement then runs on all nodes.";
+	require_started_node();
 	if (restore_is_guarded())
 		return RESTORE_HINT;
 	if (quorum_ddl == DDL_LOCAL)
@@ -260,41 +256,6 @@ table_ddl_lock(DdlStatement *statement)
 				 errhint("Retry the transaction.")));
 }
 
-/*
- * The log format only shows the members' libraries.  Confirmation does not ask every member, and one with
- * an older extension would stop applying the log.  One that is down now does so until it is updated.
- */
-void
-table_ddl_check_versions(void)
-{
-	static bool is_checked = false; /* an extension is never downgraded */
-	static LocalTransactionId checked_in = InvalidLocalTransactionId;
-	const char *version = "1.4";
-	bool		all_answered = true;
-	List	   *calls;
-	ListCell   *cell;
-
-	if (is_checked || checked_in == LOCAL_XID(MyProc))
-		return;
-	calls = other_data_nodes();
-	held_peers_open(calls, false);
-	held_peers_ask(calls, EXTENSION_IS_AT_LEAST_QUERY, 1, &version);
-	foreach(cell, calls)
-	{
-		const PeerCall *call = lfirst(cell);
-
-		all_answered &= call->answer != NULL;
-		if (call->answer != NULL && call->answer->row_count == 0)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("cannot change a replicated table before the extension is upgraded on all nodes"),
-					 errdetail("Node \"%s\" has a version of extension \"pg_quorum\" before 1.4.", call->member->node_name),
-					 errhint("Run ALTER EXTENSION pg_quorum UPDATE on that node.")));
-	}
-	is_checked = all_answered;
-	checked_in = LOCAL_XID(MyProc);
-}
-
 /* Tools write USING c::type for every change of a type, and running that twice does no harm. */
 static bool
 computes_values(const AlterTableCmd *command)
@@ -347,7 +308,6 @@ table_ddl_begin(DdlStatement *statement)
 {
 	TableBefore *before;
 
-	table_ddl_check_versions(); /* in case the table was marked while the statement waited */
 	former_names_note(&statement->record);
 	if (!IsA(statement->node, AlterTableStmt) && !IsA(statement->node, IndexStmt))
 		return;

@@ -30,9 +30,6 @@ extern const char *table_ddl_obstacle(const TableStatement *statement);
 /* Removes CONCURRENTLY from such a statement.  Returns the statement to run. */
 extern PlannedStmt *table_ddl_in_one_step(PlannedStmt *statement, bool is_top_level);
 
-/* Refuses DDL on marked tables while a member's extension is too old.  Call it before locking them. */
-extern void table_ddl_check_versions(void);
-
 /* Before any statement, when it has its cluster locks: sets marked_tables, and locks those tables. */
 extern void table_ddl_lock(DdlStatement *statement);
 

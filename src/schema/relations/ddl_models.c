@@ -21,7 +21,6 @@
 #include "utils/lsyscache.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/owner_privileges.h"
@@ -155,13 +154,6 @@ ddl_models_note(DdlStatement *statement)
 
 		if (!OidIsValid(model) || is_on_all_nodes(model))
 			continue;
-		if (log_format_in_force() < LOG_FORMAT_MODELS)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("cannot create a table in a replicated schema with LIKE \"%s\"", get_rel_name(model)),
-					 errdetail("The other nodes lack that table, and not all members run this release."),
-					 errhint("Use CREATE TABLE ... AS TABLE %s WITH NO DATA to create a table with the same columns.",
-							 quote_identifier(get_rel_name(model)))));
 		if ((like->options & CREATE_TABLE_LIKE_DEFAULTS) != 0)
 			check_defaults(model);
 		ddl_record_add_constant(&statement->record, CONSTANTS_LIKE, name,

@@ -2,7 +2,7 @@
  * index_choices.c
  *	  Repeats the origin's choice of names and parents for indexes; see the header.
  *
- * Each index takes four of the record's constants, in the order of IndexChoice.  Older nodes ignore them.
+ * Each index takes four of the record's constants, in the order of IndexChoice.
  * Any other difference is left to the comparison of effects and definitions.
  *
  * Process: the client backend that ran the statement, and the worker that replays it.

@@ -25,7 +25,7 @@
 #include "schema/definitions/definition_text.h"
 #include "schema/relations/like_copies.h"
 
-/* Names of constants.  The first tells an empty list from a record of an older node. */
+/* Names of constants.  The first tells an empty list from a record of an earlier release. */
 #define HAS_STATISTICS_LIST "listed statistics"
 #define STATISTICS_FORMAT	"statistics %s"
 #define COMMENT_FORMAT		"comment on %s %s"

@@ -23,7 +23,6 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -62,16 +61,6 @@ set_label(Oid relid, const char *label)
 	SetSecurityLabel(&table, CLUSTER_LABEL_PROVIDER, label);
 	CacheInvalidateRelcacheByRelid(relid);	/* the scope of its sequences is cached */
 	CommandCounterIncrement();
-}
-
-static void
-check_format(void)
-{
-	if (log_format_in_force() < LOG_FORMAT_LOCAL_ROWS)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("tables with local rows need pg_quorum 1.2 on all members"),
-				 errhint("Wait until log_format in quorum.status is %d.", LOG_FORMAT_LOCAL_ROWS)));
 }
 
 /* ---- related tables ---- */
@@ -131,7 +120,6 @@ check_table(Oid relid)
 {
 	if (relation_has_replicated_schema(relid))
 	{
-		check_format();
 		if (quorum_ddl == DDL_LOCAL)
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -268,11 +256,7 @@ static const char names_query[] =
 List *
 local_rows_list(const char *schema_name)
 {
-	List	   *names = internal_query_texts(names_query, TEXT_PARAMETER(schema_name));
-
-	if (names != NIL)
-		check_format();
-	return names;
+	return internal_query_texts(names_query, TEXT_PARAMETER(schema_name));
 }
 
 List *

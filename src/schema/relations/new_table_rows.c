@@ -12,7 +12,6 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "log/markers/markers.h"
 #include "schema/common/ddl_effects.h"
 #include "schema/relations/new_table_rows.h"
@@ -22,8 +21,7 @@ static NewTableWatch *innermost = NULL;
 void
 new_table_watch_begin(NewTableWatch *watch, bool expects_table)
 {
-	*watch = (NewTableWatch) {.outer = innermost,
-	.expects_table = expects_table && log_format_in_force() >= LOG_FORMAT_CLUSTER_SLOTS};
+	*watch = (NewTableWatch) {.outer = innermost, .expects_table = expects_table};
 	innermost = watch;
 }
 

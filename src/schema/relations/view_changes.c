@@ -34,7 +34,6 @@
 #include "utils/snapmgr.h"
 #include "utils/xid8.h"
 
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "ipc/proposals/turn.h"
@@ -242,7 +241,7 @@ view_changes_capture(Relation view, bool is_concurrent, StringInfo removals,
 	Comparison	comparison = {.view = view, .visitor = visitor, .context = context};
 	SentView	sent;
 
-	if (log_format_in_force() < LOG_FORMAT_VIEW_CHANGES || !has_reliable_hashes(RelationGetDescr(view)))
+	if (!has_reliable_hashes(RelationGetDescr(view)))
 	{
 		(void) table_slots_visit(view, InvalidSnapshot, visitor, context);
 		return;

@@ -25,7 +25,6 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/log_format.h"
 #include "log/rows/table_rows.h"
 #include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
@@ -51,7 +50,7 @@ view_rows_note(DdlStatement *statement)
 	bool		fills = create != NULL ? create->objtype == OBJECT_MATVIEW && !create->into->skipData : !refresh->skipData;
 	ListCell   *cell;
 
-	if (!fills || log_format_in_force() < LOG_FORMAT_VIEW_ROWS)
+	if (!fills)
 		return;
 	foreach(cell, statement->effects.touched)
 	{

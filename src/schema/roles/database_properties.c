@@ -167,9 +167,7 @@ static const char others_query[] =
 char *
 database_properties_script(void)
 {
-	/* A node of release 1.1 would not adapt the database's name in the last part. */
-	bool		is_complete = database_is_replicated() ? database_capture_is_complete() :
-		database_capture_can_be_complete();
+	bool		is_complete = !database_is_replicated() || database_capture_is_complete();
 
 	return psprintf("%s%s%s%s", script_of(owner_query), script_of(privileges_query),
 					settings_script(), is_complete ? script_of(others_query) : "");

@@ -2,7 +2,7 @@
  * ddl_sets.c
  *	  Keeps the set of objects that a statement reaches the same on all nodes; see the header.
  *
- * The list is among the record's constants, which older nodes ignore for GRANT.
+ * The list is among the record's constants.
  *
  * Locks: ACCESS EXCLUSIVE on the roles of REASSIGN OWNED and DROP OWNED, as for DROP ROLE.
  */
@@ -31,7 +31,7 @@
 #include "base/util/catalog_scan.h"
 #include "schema/roles/ddl_sets.h"
 
-/* Names of constants.  The first tells an empty list from a record of an older node. */
+/* Names of constants.  The first tells an empty list from a record of an earlier release. */
 #define HAS_LIST		"objects listed"
 #define LISTED_OBJECT	"object"
 

@@ -138,7 +138,7 @@ type_oids_of_database(void)
 	StringInfoData text;
 
 	initStringInfo(&text);
-	if (database_is_replicated() ? !database_capture_is_complete() : !database_capture_can_be_complete())
+	if (database_is_replicated() && !database_capture_is_complete())
 		return text.data;
 	catalog = table_open(TypeRelationId, AccessShareLock);
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);

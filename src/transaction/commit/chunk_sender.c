@@ -23,7 +23,6 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
 #include "base/util/file_bytes.h"
@@ -70,7 +69,6 @@ typedef struct Sender
 	StringInfoData payload;
 	Deadline	next_client_check;
 	Deadline	next_keepalive;
-	uint64		last_place;		/* bulk_flow_log_place() when all chunks were sent */
 
 	/* early chunks */
 	bool		is_early;		/* COMMIT has not begun; see bulk_flow_begin_early() */
@@ -460,10 +458,9 @@ chunks_send(WriteSetHeader *last, bool request_follows)
 		cancel_group();
 		begin_group();
 	}
-	send_chunks(request_follows && log_format_in_force() >= LOG_FORMAT_EARLY_CHUNKS);
+	send_chunks(request_follows);
 	name_chunks(last);
 	sender.next_keepalive = deadline_in_ms(KEEPALIVE_MS);
-	sender.last_place = bulk_flow_log_place();
 }
 
 void
@@ -484,14 +481,11 @@ chunks_are_long_work(void)
 	return TimestampDifferenceExceeds(GetCurrentTransactionStartTimestamp(), GetCurrentTimestamp(), LONG_WORK_MS);
 }
 
-bool
+void
 chunks_keep_alive(void)
 {
-	int			format = log_format_in_force();
-
-	if (format >= LOG_FORMAT_EARLY_CHUNKS && interval_is_due(&sender.next_keepalive, KEEPALIVE_MS))
+	if (interval_is_due(&sender.next_keepalive, KEEPALIVE_MS))
 		send_note(CHUNK_COMMITTING, 0);
-	return format >= LOG_FORMAT_KEEPALIVE || bulk_flow_log_place() < sender.last_place + CHUNK_GROUPS_DISTANCE / 2;
 }
 
 void

@@ -24,11 +24,8 @@ extern void chunks_cancel_if_too_old(void);
 /* Has the transaction taken so long here that it should not delay the log on a replica? */
 extern bool chunks_are_long_work(void);
 
-/*
- * Call often while waiting after chunks_send().  Tells the other nodes that the transaction is alive.
- * Returns false if the wait must end, because an older log format would soon drop the chunks.
- */
-extern bool chunks_keep_alive(void);
+/* Call often while waiting after chunks_send().  Tells the other nodes that the transaction is alive. */
+extern void chunks_keep_alive(void);
 
 /*
  * Sends the rest of the stream of write_set_read(), waits until all chunks are chosen, and fills

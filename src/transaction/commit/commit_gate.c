@@ -35,7 +35,6 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/client_connection.h"
@@ -84,7 +83,6 @@
 #define VERDICT_GRACE_MS 5000	/* for how long a cancel or termination is put off */
 #define QUORUM_CHECK_INTERVAL_MS 50	/* meanwhile; the loss of the quorum sets no latch */
 #define RANDOM_NUMBERS_AT_ONCE 256
-#define RELEASED_ENTRY_MAX_BYTES ((Size) 65 * 1024 * 1024)	/* before log format 3 a transaction of up to 64 MB is one entry */
 
 #define NO_SLOT (-1)
 
@@ -136,8 +134,7 @@ token_text(void)
 	token.sequence = gate.sequence;
 	token.nonce = gate.nonce;
 	token.after_index = gate.after_index;
-	token.lost_local_changes = gate.local_changes == LOCAL_CHANGES_CERTAIN &&
-		log_format_in_force() >= LOG_FORMAT_LOCAL_TOKENS;
+	token.lost_local_changes = gate.local_changes == LOCAL_CHANGES_CERTAIN;
 	return commit_token_text(&token);
 }
 
@@ -497,13 +494,12 @@ put_nonce(ProposalKind kind, char *payload, Size length)
 static void
 check_entry_size(Size length)
 {
-	Size		limit = log_format_in_force() >= LOG_FORMAT_CHUNKS ? LOG_ENTRY_MAX_BYTES : RELEASED_ENTRY_MAX_BYTES;
-
-	if (length > limit)
+	if (length > LOG_ENTRY_MAX_BYTES)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("transaction is too large to be replicated"),
-				 errdetail("Apart from row changes, the write set has %zu kB, and the maximum is %zu kB.", length / 1024, limit / 1024),
+				 errdetail("Apart from row changes, the write set has %zu kB, and the maximum is %zu kB.",
+						   length / 1024, (Size) LOG_ENTRY_MAX_BYTES / 1024),
 				 errhint("Split it into transactions that use fewer tables.")));
 }
 
@@ -569,7 +565,7 @@ check_before_proposing(void)
 		serializable_choose_keys(base);
 
 		/* A switch to multi-primary mode writes this key, so none can overtake the entry unseen. */
-		if (interleaving_is_defined_here() && writer_is_single_primary() && log_format_in_force() >= LOG_FORMAT_SSI)
+		if (interleaving_is_defined_here() && writer_is_single_primary())
 			certified_keys_add_epoch(CERTIFIER_LOG_ORDER_KEY, CERTIFIER_TABLE_READ, base);
 	}
 	interleaving_check_definitions();

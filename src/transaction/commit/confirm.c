@@ -29,7 +29,6 @@
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
 #include "base/util/wait.h"
@@ -142,8 +141,7 @@ ran_beside_other_ddl(uint64 refusal_index)
 static bool
 has_ddl(void)
 {
-	return (capture_changes_schema() || required_transaction == LOCAL_XID(MyProc)) &&
-		log_format_in_force() >= LOG_FORMAT_CONFIRMATION;
+	return capture_changes_schema() || required_transaction == LOCAL_XID(MyProc);
 }
 
 void

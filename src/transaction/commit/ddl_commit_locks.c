@@ -35,7 +35,6 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/instance.h"
-#include "base/node/log_format.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/short_locks.h"
@@ -188,11 +187,10 @@ ddl_commit_lock(void)
 	Oid			database = InvalidOid;	/* the one that we queue for */
 
 	/*
-	 * With one replicated database there is little to gain, and a replica of release 1.3 follows only
-	 * one request of each node.  In multi-primary mode, schema/locks/cluster_locks.c keeps other nodes out.
+	 * With one replicated database there is little to gain.  In multi-primary mode,
+	 * schema/locks/cluster_locks.c keeps other nodes out.
 	 */
-	if (!instance_is_replicated() || writer_is_multi_primary() ||
-		log_format_in_force() < LOG_FORMAT_CONCURRENT_DDL)
+	if (!instance_is_replicated() || writer_is_multi_primary())
 	{
 		LockSharedObject(DatabaseRelationId, WHOLE_SERVER, DDL_COMMIT_LOCK, ExclusiveLock);
 		return false;

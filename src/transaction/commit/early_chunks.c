@@ -14,7 +14,6 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "transaction/capture/capture.h"
 #include "transaction/commit/chunk_sender.h"
 #include "transaction/commit/early_chunks.h"
@@ -47,7 +46,7 @@ send_if_due(void)
 	uint64		settled_bytes = capture_settled_length();
 
 	if (settled_bytes > 0 && chunks_are_due(settled_bytes) && writer_is_single_primary() && gate_is_open() &&
-		in_quorum_database() && log_format_in_force() >= LOG_FORMAT_EARLY_CHUNKS)
+		in_quorum_database())
 		send_untimed(settled_bytes);
 }
 

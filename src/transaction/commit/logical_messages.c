@@ -55,7 +55,7 @@ messages_are_replicated(void)
 		return false;
 
 	/* Right after a start, a member does not know the format yet. */
-	if (log_format_in_force() == 0 && replicated_tables_exist())
+	if (!node_has_started() && replicated_tables_exist())
 		gate_check_may_write();
 	return markers_in_write_sets();
 }
@@ -163,9 +163,6 @@ logical_messages_note_function(Oid function)
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot replicate this call of pg_logical_emit_message()"),
-			 errdetail("With quorum.cluster_slots, the call must be part of a query, and the "
-					   "extension must be at version 1.2."),
-			 OidIsValid(own_function_for(function)) ?
-			 errhint("Call the function with SELECT, or from a PL/pgSQL function.") :
-			 errhint("Run ALTER EXTENSION pg_quorum UPDATE, and connect again.")));
+			 errdetail("With quorum.cluster_slots, the call must be part of a query."),
+			 errhint("Call the function with SELECT, or from a PL/pgSQL function.")));
 }

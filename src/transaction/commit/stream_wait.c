@@ -96,12 +96,6 @@ stage_of(const StreamWait *wait, const NodeReport *report, uint64 *mark)
 		return stage_of_stream(wait, &report->streams[i]);
 	}
 
-	/* Release 1.3 reports only its slowest worker, and not whether that waits for a lock. */
-	if (!report->lists_streams && report->streamed_index != 0)
-	{
-		*mark = report->streamed_index;
-		return report->streamed_index >= last_index ? STAGE_DONE : STAGE_BLOCKED;
-	}
 	if (report->applied_index < last_index)
 		return STAGE_BEHIND;
 	if (wait->chunks->piece_count <= CHUNKS_IN_FLIGHT)
@@ -192,12 +186,12 @@ wait_for_replicas(StreamWait *wait, int64 began_us, bool is_throttled)
 	bool		was_delayed = false;
 
 	/* A transaction that blocks apply, or has lost the quorum, must go on to find that out. */
-	while (must_wait(wait) && !abort_mark_get_own(NULL) && pg_atomic_read_u32(&QuorumShmem->may_write) != 0 &&
-		   chunks_keep_alive())
+	while (must_wait(wait) && !abort_mark_get_own(NULL) && pg_atomic_read_u32(&QuorumShmem->may_write) != 0)
 	{
 		int64		waited_ms = ms_since(began_us);
 		bool		is_shown = is_throttled || (wait->is_stalled && waited_ms >= SHOWN_AFTER_MS);
 
+		chunks_keep_alive();
 		if (is_shown)
 			flow_control_show_stream_wait();
 		was_delayed |= is_shown || wait->needs_all;

@@ -20,7 +20,6 @@
 #include "base/catalog/instance.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/util/require.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/abandoned_commits.h"
@@ -49,8 +48,7 @@ write_set_needs_chunks(void)
 {
 	if (change_store_is_in_file() || capture_makes_table())
 		return true;
-	return log_format_in_force() >= LOG_FORMAT_CHUNKS &&
-		change_store_length() + certified_keys_most_bytes() +
+	return change_store_length() + certified_keys_most_bytes() +
 		(uint64) capture_inserted_table_count() * BYTES_OF_SEQUENCES + ROOM_FOR_HEADER >
 		LOG_ENTRY_MAX_BYTES;
 }
@@ -133,8 +131,7 @@ put_changes(StringInfo payload)
 static bool
 orders_databases(void)
 {
-	return capture_changes_schema() && instance_is_replicated() &&
-		log_format_in_force() >= LOG_FORMAT_INSTANCE;
+	return capture_changes_schema() && instance_is_replicated();
 }
 
 void
@@ -168,9 +165,6 @@ write_set_vouch_for_locks(char *payload)
 {
 	bool		has_whole_table = certified_keys_have_whole_table();
 	Deadline	deadline = has_whole_table ? deadline_in_ms(quorum_election_timeout_ms) : 0;
-
-	if (log_format_in_force() < LOG_FORMAT_CHUNKS)
-		return;
 
 	/*
 	 * The flag says that this node's locks keep the entry apart from its other entries.  An

@@ -48,9 +48,6 @@ PG_FUNCTION_INFO_V1(quorum_xact_status);
 /* IDs below this are reserved. */
 static pg_atomic_uint64 *reserved_below = NULL;
 
-/* This session has planned a call while the extension was older than 1.3. */
-static bool has_old_plans = false;
-
 static void
 initialize_shared(void)
 {
@@ -190,13 +187,7 @@ own_function_for(Oid original)
 Oid
 xact_status_replacement(Oid function)
 {
-	Oid			own_function;
-
-	if (!is_server_function(function))
-		return InvalidOid;
-	own_function = own_function_for(function);
-	has_old_plans |= !OidIsValid(own_function);
-	return own_function;
+	return is_server_function(function) ? own_function_for(function) : InvalidOid;
 }
 
 bool
@@ -214,14 +205,6 @@ xact_status_note_function(Oid function)
 	if (!is_server_function(function) || !OidIsValid(own_function_for(function)) ||
 		!database_has_replicated_data())
 		return;
-
-	/* A statement that was prepared before the update of the extension must not begin to fail. */
-	if (has_old_plans)
-	{
-		has_old_plans = false;
-		ResetPlanCache();
-		return;
-	}
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot call %s() here in a database with replicated tables", get_func_name(function)),

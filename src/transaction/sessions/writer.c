@@ -636,7 +636,7 @@ writer_begin_precommit(uint64 *base)
 {
 	*base = turn_applied_index();
 	pg_memory_barrier();
-	if (!writes_rows || log_format_in_force() < LOG_FORMAT_ONE_WRITER)
+	if (!writes_rows || !node_has_started())
 		return false;
 
 	/* writer_check() has made sure that transaction_term is not an earlier transaction's. */

@@ -332,26 +332,24 @@ wait_caught_up($killed, 'the donor');
 is_same_everywhere('after the death of a donor');
 
 # ---- who_may_ask ---------------------------------------------------------------------------------------------------
-my $call = q{BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; CALL quorum.send_tables(1, '1')};
+my $call = q{BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; CALL quorum.send_tables(2, '1')};
 $n1->sql('CREATE ROLE somebody LOGIN');
 is($n1->query("SET ROLE somebody; $call")->{sqlstate}, '42501', 'nobody but peers may have the tables sent');
 is($n1->query("SET ROLE quorum_link; $call")->{sqlstate}, '55000', 'nor a peer of another cluster');
-is($n1->query(q{SET ROLE quorum_link; CALL quorum.send_tables(1, NULL)})->{sqlstate}, '22004', 'nor one that does not say');
+is($n1->query(q{SET ROLE quorum_link; CALL quorum.send_tables(2, NULL)})->{sqlstate}, '22004', 'nor one that does not say');
 is($n1->query(q{SET ROLE quorum_link; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; CALL quorum.send_tables(99, '1')})->{sqlstate}, '0A000',
 	'nor one of another version');
 
 # ---- what_a_snapshot_does_not_protect_from_is_noticed --------------------------------------------------------------
 # TRUNCATE leaves an empty file, whatever a snapshot of before should see.
-my ($identity) = map { PostgreSQL::Test::Utils::slurp_file($_) } $n1->data_dir . '/pg_quorum/pgsql_tmp_journal/identity';
-no warnings 'portable';
-my $cluster_id = hex(($identity =~ /^cluster_id = (\w+)/m)[0]);
+my $late_id = $n1->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 'late'::regclass});
 my $session = $n1->session;
 $session->query(q{SET quorum.read_consistency = 'local'});
 $session->query('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY');
 $session->query('SELECT applied_index FROM quorum.position');
 $n1->sql('TRUNCATE late');
 $cluster->wait_applied($n1);
-$session->query("CALL quorum.send_tables(1, '$cluster_id')");
+$session->query("CALL quorum.send_sums($late_id, 256)");
 like($session->{stderr}, qr/have changed since the snapshot was taken/, 'a donor notices that a table was truncated after its snapshot');
 $session->quit;
 

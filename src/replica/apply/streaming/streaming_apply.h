@@ -135,7 +135,7 @@ extern uint64 streaming_entry_index(void);
 extern void streaming_report_chunks(uint32 count, uint32 chunk_us);
 
 /*
- * For flow control, and for writers of release 1.3 or older, which know only the slowest worker.
+ * For flow control, which knows only the slowest worker.
  * Reports that chunks up to that index are applied. 0 means that this worker will not continue
  * before the final entry or the next early chunk, so no sender must wait for it.
  */

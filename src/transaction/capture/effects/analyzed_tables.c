@@ -26,7 +26,6 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/own_locks.h"
@@ -58,8 +57,7 @@ maintenance_has_option(const List *options, const char *name)
 static bool
 vacuum_can_be_logged(void)
 {
-	return log_format_in_force() >= LOG_FORMAT_VACUUM &&
-		TransactionIdPrecedes(ReadNextTransactionId(), TransamVariables->xidWarnLimit);
+	return TransactionIdPrecedes(ReadNextTransactionId(), TransamVariables->xidWarnLimit);
 }
 
 /* Returns a mask of REPEAT_ANALYZE and REPEAT_VACUUM.  A rewrite concerns the files of one node only. */

@@ -122,7 +122,7 @@ note(const char *channel, const char *payload)
 	bool		is_noted;
 
 	notifies = true;
-	if (log_format_in_force() < LOG_FORMAT_NOTIFICATIONS || !in_quorum_database())
+	if (!node_has_started() || !in_quorum_database())
 		return;
 	writer_check_channel("NOTIFY");
 	if (!has_valid_encoding(channel) || !has_valid_encoding(payload))

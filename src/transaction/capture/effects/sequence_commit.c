@@ -55,7 +55,6 @@
 #include "utils/memutils.h"
 
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/util/own_locks.h"
 #include "base/util/short_locks.h"
 #include "base/util/wait.h"
@@ -344,8 +343,7 @@ put_move(UsedSequence *used, bool is_exact)
 static bool
 replicate_as_leader(UsedSequence *used)
 {
-	if (used->scope != SEQUENCE_OF_LOCAL_TABLE && (used->is_set || may_have_wrapped(used)) &&
-		log_format_in_force() >= LOG_FORMAT_SEQUENCE_MOVES)
+	if (used->scope != SEQUENCE_OF_LOCAL_TABLE && (used->is_set || may_have_wrapped(used)))
 		return put_move(used, true);
 	return !is_reserved(used) && put_move(used, false);
 }
@@ -387,8 +385,7 @@ replicate(UsedSequence *used, int calls)
 	if (writer_is_multi_primary())
 	{
 		interleaving_check_joined(used->relid);
-		if (log_format_in_force() >= LOG_FORMAT_SEQUENCE_MOVES)
-			replicate_as_peer(used, calls);
+		replicate_as_peer(used, calls);
 	}
 	else if (has_only_called_nextval(calls) ||
 			 (leader_term_is_elsewhere() && (calls & (SEQUENCE_CALL_NEXTVAL | SEQUENCE_CALL_SETVAL)) != 0))
@@ -412,8 +409,7 @@ settle_interleaving(const List *locked)
 	ListCell   *cell;
 
 	interleaving_settle();
-	if (log_format_in_force() < LOG_FORMAT_INTERLEAVING || writer_is_single_primary() ||
-		(capture_is_empty() && !gate_is_open()))
+	if (writer_is_single_primary() || (capture_is_empty() && !gate_is_open()))
 		return;
 	foreach(cell, locked)
 		sequence_tell_moved(lfirst_oid(cell), capture_add_rows);

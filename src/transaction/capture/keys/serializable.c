@@ -46,7 +46,6 @@
 #include "utils/snapmgr.h"
 
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
@@ -71,7 +70,6 @@ typedef struct SnapshotFacts
 	uint64		safe_from;		/* the snapshot is safe if it includes this log index */
 	bool		is_on_leader;	/* SSI sees all writers, unless a commit is abandoned */
 	uint64		abandoned_count;
-	bool		format_allows_ssi;
 } SnapshotFacts;
 
 static SnapshotFacts facts = {.transaction = InvalidLocalTransactionId};
@@ -119,7 +117,6 @@ serializable_note_snapshot(void)
 	if (snapshot_is_noted() || IsParallelWorker())
 		return;
 	facts.transaction = LOCAL_XID(MyProc);
-	facts.format_allows_ssi = log_format_in_force() >= LOG_FORMAT_SSI;
 
 	/* The count first: an abandoned commit ends the term before it is counted. */
 	facts.abandoned_count = pg_atomic_read_u64(&LeaderTermShmem->abandoned_ssi_count);
@@ -149,7 +146,7 @@ serializable_check_reads(void)
 				 errmsg("could not serialize access due to a concurrent transaction with an unknown outcome"),
 				 errdetail("A serializable transaction stopped waiting for the quorum and may still commit."),
 				 errhint("Retry the transaction.")));
-	if (facts.format_allows_ssi && facts.safe_from != ALWAYS_SAFE && !snapshot_includes(facts.safe_from))
+	if (facts.safe_from != ALWAYS_SAFE && !snapshot_includes(facts.safe_from))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent transactions on the leader"),
@@ -162,8 +159,7 @@ serializable_check_reads(void)
 bool
 serializable_uses_ssi_alone(void)
 {
-	return writer_is_single_primary() && log_format_in_force() >= LOG_FORMAT_SSI &&
-		pg_atomic_read_u64(&LeaderTermShmem->ssi_since) != 0;
+	return writer_is_single_primary() && pg_atomic_read_u64(&LeaderTermShmem->ssi_since) != 0;
 }
 
 /*
@@ -175,7 +171,7 @@ serializable_choose_keys(uint64 base)
 {
 	uint64		ssi_since;
 
-	if (!certified_keys_have_reads() || !snapshot_is_noted() || !facts.format_allows_ssi || !writer_is_single_primary())
+	if (!certified_keys_have_reads() || !snapshot_is_noted() || !writer_is_single_primary())
 		return;
 	ssi_since = pg_atomic_read_u64(&LeaderTermShmem->ssi_since);
 	if (ssi_since != 0 && snapshot_includes(ssi_since))

@@ -450,7 +450,7 @@ commit_is_replicated(void)
 {
 	if (database_capture_is_complete())
 		return true;
-	if (log_format_in_force() < LOG_FORMAT_LARGE_OBJECTS)
+	if (!node_has_started())
 		return false;
 	(void) replicated_schemas_lock(RowExclusiveLock);
 	lock_commits(LOCAL_COMMIT_LOCK, RowExclusiveLock);
