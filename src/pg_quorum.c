@@ -77,6 +77,7 @@
 #include "log/sequences/sequence_reserves.h"
 #include "replica/apply/databases/unlogged_tables.h"
 #include "replica/apply/streaming/streaming_apply.h"
+#include "replica/config/removed_settings.h"
 #include "replica/resync/dead_files.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "replica/verify/check_worker.h"
@@ -234,6 +235,7 @@ startup_hook(void)
 	if (previous_shmem_startup_hook)
 		previous_shmem_startup_hook();
 	restored_server_start();
+	removed_settings_clean_file();
 	shmem_startup();
 	socket_handover_drop();		/* of processes that a crash has ended */
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);

@@ -211,7 +211,7 @@ def _pass_on_warnings(nodes: dict[str, Connection], report: Report) -> None:
 def _change_each(cluster: Cluster, members: list[Row], name: str, value: Optional[str], report: Report) -> Exit:
     # Nothing changes unless all nodes can be reached, permit it, and accept the value.
     nodes = {member["node_name"]: cluster.connect(member) for member in members}
-    if not name.startswith("quorum.") and any(map(independent.is_set_in, nodes.values())):
+    if not name.startswith("quorum.") and any(map(independent.has_own_clients, nodes.values())):
         raise Refused(f"the nodes are independent servers, so each has its own value of {name}",
                       "Use ALTER SYSTEM on each server that needs the change.")
     statements = {key: _statement(node, name, value) for key, node in nodes.items()}

@@ -66,7 +66,6 @@ def _wanted_settings(server: Server, local: Connection, node: Address, aliases: 
     if settings.need_restart(local, wanted):  # a server that was prepared by hand is not restarted just for this
         wanted["max_worker_processes"] = str(max(int(wanted["max_worker_processes"]), settings.AMPLE_WORKERS))
     settings.protect_standbys(server, local, wanted, report)
-    wanted.update({name: value for name, value in settings.FOR_EVERY_CLUSTER.items() if not server.setting(name)})
     return wanted
 
 
@@ -200,21 +199,14 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
     else:
         others = [peer for peer in dict.fromkeys(nodes) if peer != node]
         other_clusters.refuse_members(server, conninfo, others, given, report)
-    is_independent = arguments.no_adopt and (independent.is_set_on(server)
-                                             or server.node_name is None and arguments.writes == "any")
+    is_independent = arguments.no_adopt and (arguments.writes == "any" if server.node_name is None
+                                             else independent.has_own_clients(local))
     if not arguments.all_databases and not is_independent:
         other_databases.warn_before_joins(server, local, report)
     password = _password(server, local, node, given, conninfo["user"], path, report)
     login = Login(conninfo["user"], local.database, password, access.needs_tls(conninfo),
                   arguments.all_databases or cluster.replicates_instance(local))
     wanted = _wanted_settings(server, local, node, aliases, report)
-    if is_independent != independent.is_set_on(server):
-        wanted[independent.SETTING] = "on" if is_independent else "off"
-    if is_independent and server.node_name is None:
-        extra = {name: value for name, value in settings.FOR_INDEPENDENT_SERVERS.items() if not server.setting(name)}
-        may_restart = arguments.restart or settings.need_restart(local, wanted)  # not unasked just for these
-        wanted.update({name: value for name, value in extra.items()
-                       if may_restart or not settings.need_restart(local, {name: value})})
     settings.write(server, wanted, report)
     access.store_password(server, login, nodes, report)
     access.allow_logins(server, login, nodes + aliases, report)
@@ -247,8 +239,12 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         access.check_login(server, conninfo)
         report.step(f"create a cluster with node {arguments.name}")
         files.write(unfinished, "")
-        local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
-                  db.format_conninfo(conninfo), writes)
+        if is_independent and login.password is not None:
+            local.run("SET log_statement = none")
+            local.run("SELECT quorum.init(%s, %s, %s)", arguments.name, db.format_conninfo(conninfo), login.password)
+        else:
+            local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
+                      db.format_conninfo(conninfo), writes)
     cluster.retry(lambda: cluster.check_quorum(local))
     if writes not in (None, cluster.status_of(local)["writes"]) and report.step(f"set writes to {writes}"):
         local.run("SELECT quorum.set_writes(%s)", writes)

@@ -31,7 +31,7 @@ from ..join_steps.server_steps import ServerSteps
 from ..join_steps.state import Data, deletion_hint
 from ..membership import links, voters
 from ..membership import cluster as clusters
-from ..node import heal_timer, independent
+from ..node import heal_timer
 
 
 class Join(DataSteps, ServerSteps, MembershipSteps):
@@ -103,8 +103,7 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
             self._undo.run()
         if not self._has_final_data:
             return
-        if self._mark().get("name") and not self._mark().get("is_new") and not (
-                self._is_independent or independent.is_set_on(server)):
+        if self._mark().get("name") and not self._mark().get("is_new") and not self._is_independent:
             failure.hint = f"{failure.hint} If this copy is unusable, {deletion_hint('--rebuild')}".lstrip()
         if staging.has_data_aside(server.data):
             self.report.warn(f'the old data is kept in "{server.data / staging.OLD}"')
@@ -112,7 +111,7 @@ class Join(DataSteps, ServerSteps, MembershipSteps):
     def run(self) -> Exit:
         server, report = self.server, self.report
         members = self.cluster.current_members()
-        self._complete_options(members)
+        self._complete_options()
         found = self._classify(members)
         self._judged.check()
         self._check_options(found, members)

@@ -240,9 +240,6 @@ class Recovery:
         if server.node_name is None:
             raise Refused(f'"{server.data}" is not a member of a cluster',
                           "Add --rebuild to finish its join." if self.plan.exists() else "")
-        if self.arguments.rebuild and not self.arguments.delete_local_data and independent.is_set_on(server):
-            raise Refused("--rebuild would delete the local data of an independent server",
-                          "Omit the option. The command then says how to continue.")
         if not server.is_running():
             if not report.step("start the server"):
                 return Exit.OK
@@ -257,6 +254,10 @@ class Recovery:
             with server.connect(database) as local:
                 try:
                     self.is_independent = independent.is_independent(local)
+                    if (self.arguments.rebuild and not self.arguments.delete_local_data
+                            and independent.has_own_clients(local)):
+                        raise Refused("--rebuild would delete the local data of an independent server",
+                                      "Omit the option. The command then says how to continue.")
                     return self._find_or_force(Cluster(local, {"passfile": str(server.passfile)}))
                 except (NotLost, Unreachable, Refused):
                     raise

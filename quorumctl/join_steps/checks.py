@@ -8,7 +8,7 @@ from ..base import db, files
 from ..base.address import networks_of
 from ..base.db import Connection, Row
 from ..base.errors import Failure, Refused
-from ..data import old_data, preflight, staging, standby
+from ..data import preflight, staging, standby
 from ..membership import discovery, other_clusters
 from ..membership import cluster as clusters
 from ..node import independent, settings
@@ -175,15 +175,9 @@ class Checks(OwnData):
         raise Refused(f'"{self.server.data}" {problem}', "Check --via, and that this is the right directory. "
                       + ("" if sqlstate else self._how_to_keep_data()) + deletion_hint(option), sqlstate)
 
-    def _has_other_databases(self) -> bool:
-        """Than the replicated one and those of initdb.  The server may be stopped."""
-        own = self.donor.value("SELECT oid FROM pg_database WHERE datname = current_database()")
-        return any(oid >= old_data.FIRST_NORMAL_OID and oid != own for oid in old_data.database_oids(self.server.data))
-
     def _check_kept_server(self, members: list[Row]) -> None:
         """What can be told without a restart."""
-        if not (self.arguments.logical or self._mark().get("is_new")) and (
-                independent.is_set_on(self.server) or independent.can_join(self.donor) and self._has_other_databases()):
+        if not (self.arguments.logical or self._mark().get("is_new")) and independent.can_join(self.donor):
             raise Refused(f'"{self.server.data}" has an independent server, whose other databases would '
                           "become read-only", "Start it as a primary, and use --logical.")
         self._check_admission(members)

@@ -10,15 +10,14 @@ RECOVERY_FILES = ("standby.signal", "recovery.signal", "backup_label")
 
 
 class Classification(JoinState):
-    def _complete_options(self, members: list[Row]) -> None:
+    def _complete_options(self) -> None:
         """An independent server joins as it is, and with its own database."""
         arguments, server = self.arguments, self.server
         if independent.can_join(self.donor) and not arguments.witness:
             is_kept = not (arguments.replace_data or arguments.rebuild) and (server.data / "PG_VERSION").exists()
             if is_kept and not arguments.logical:
                 mark = self._mark()
-                arguments.logical = mark["is_logical"] if "is_logical" in mark else self._is_primary() and (
-                    independent.is_set_in(self.donor) or not self._is_physical_copy(members))
+                arguments.logical = mark["is_logical"] if "is_logical" in mark else self._is_primary()
             own = server.setting("quorum.database") if is_kept and arguments.logical else ""
             if own and server.node_name is not None:
                 self.login.database = own
@@ -102,9 +101,7 @@ class Classification(JoinState):
 
     def _keeps_own_configuration(self) -> bool:
         """For a server that keeps its data.  An interrupted run may have left it stopped."""
-        return self._may_have_own_data() and not self._mark().get("is_new") and (
-            independent.has_own_clients(self.donor) or independent.is_set_on(self.server)
-            or self.server.is_running() and self._has_tables())
+        return self._may_have_own_data() and not self._mark().get("is_new")
 
     def _how_to_keep_data(self) -> str:
         return "" if self.arguments.witness else independent.how_to_join(self.donor)

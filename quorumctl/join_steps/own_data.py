@@ -26,7 +26,7 @@ RETRY_SECONDS = 10
 class OwnData(Classification):
     def _was_independent(self) -> bool:
         """The old server may not answer, but all members replicate the same."""
-        return independent.is_set_on(self.server) or clusters.capture_state(self.donor) == "off"
+        return clusters.capture_state(self.donor) == "off"
 
     def _is_former_node(self) -> bool:
         return self.server.node_name is not None and other_clusters.cluster_id(self.donor) == self.server.cluster_id
@@ -40,8 +40,7 @@ class OwnData(Classification):
         if self.server.node_name is None and (
                 mark.get("is_new") or mark.get("identifier") and staging.has_data_aside(data)):
             return True
-        return not self.arguments.rebuild and not (
-            independent.is_set_on(self.server) or (data / "pg_quorum").exists() and self._was_independent())
+        return not self.arguments.rebuild and not ((data / "pg_quorum").exists() and self._was_independent())
 
     @contextlib.contextmanager
     def _old_server_running(self) -> Iterator[None]:

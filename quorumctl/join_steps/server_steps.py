@@ -20,8 +20,6 @@ class ServerSteps(Checks):
             wanted = settings.for_joiner(self.server, self.donor, self.node)
             wanted["synchronous_standby_names"] = ""
         wanted["quorum.database"] = self.login.database
-        if self.arguments.witness and independent.SETTING in wanted:
-            wanted[independent.SETTING] = "off"  # it has no data to protect
         wanted[voters.WANTS_VOTE] = "off"  # until the join has succeeded
         if self.arguments.logical and self._mark().get("is_new"):
             wanted[discovery.UNFINISHED] = discovery.CLONING  # or its superuser would have no password
@@ -55,7 +53,7 @@ class ServerSteps(Checks):
         self.node = self.node.with_default_port(int(server.setting("port")))
         nodes = [self.node, *peers]
         access.store_password(server, self.login, nodes, self.report)
-        if not (self._is_independent or independent.has_own_clients(self.donor)):
+        if not independent.has_own_clients(self.donor):
             login_rules.take_over(server, self.cluster, self.login, self.arguments.witness, self.report)
         access.allow_logins(server, self.login, nodes + aliases, self.report)
         return wanted

@@ -71,7 +71,7 @@ def enable_like(server: Server, member: Connection, report: Report) -> None:
     """For a node that joins, so that a cluster which does not heal by clone stays as it is."""
     if _unit(server):
         enable(server, member.value("SELECT current_setting(%s, true)", SETTING) == "on"
-               and not independent.is_set_on(server) and not independent.is_independent(member), report)
+               and not independent.is_independent(member), report)
 
 
 def disable(server: Server, report: Report) -> None:

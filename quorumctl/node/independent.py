@@ -1,48 +1,33 @@
 """Servers that have data and a configuration of their own, and share only some tables.
 
-A server is independent if its database is not replicated as a whole, or if quorum.independent declares
-it so.  quorumctl gives such a server no other settings than those of pg_quorum.  data/old_data.py finds
-the data that only one server has, whether or not that is independent.
+A server is independent if its database is not replicated as a whole.  quorumctl gives such a server no
+other settings than those of pg_quorum.  data/old_data.py finds the data that only one server has,
+whether or not that is independent.
 """
 
 import re
 
 from ..base.address import Address
 from ..base.db import Connection
-from ..base.errors import Failure, Refused
+from ..base.errors import Refused
 from ..base.report import Report
 from ..data import new_data
 from ..membership import cluster as clusters
 from . import settings, suitability
 from .server import Server
 
-SETTING = "quorum.independent"
-
 HOW_TO_REJOIN = ("To make it a member again, call quorum.rejoin_cluster() on it. That keeps its local data, "
                  "and gives its replicated tables the cluster's rows.")
 
 
-def is_set_on(server: Server) -> bool:
-    try:
-        return bool(re.fullmatch("on|t.*|y.*|1", server.setting(SETTING), re.IGNORECASE))
-    except Failure:  # the configuration may be missing or broken
-        return False
-
-
-def is_set_in(node: Connection) -> bool:
-    return node.setting(SETTING) == "on"
-
-
 def is_independent(node: Connection) -> bool:
     """For a member.  A witness replicates no database, but is not meant to have data either."""
-    return is_set_in(node) or clusters.capture_state(node) == "off" and not clusters.is_witness(node)
+    return clusters.capture_state(node) == "off" and not clusters.is_witness(node)
 
 
 def has_own_clients(node: Connection) -> bool:
     """And so its own settings and login rules.  In single-primary mode, the clients follow the leader."""
-    return is_set_in(node) or bool(
-        node.value("SELECT to_regclass('quorum.capture_status')")  # since extension 1.2
-        and can_join(node) and not clusters.is_witness(node))
+    return can_join(node) and not clusters.is_witness(node)
 
 
 def can_join(donor: Connection) -> bool:
@@ -80,7 +65,7 @@ def check_server(server: Server, donor: Connection, database: str, report: Repor
 
 
 def wanted_settings(server: Server, donor: Connection, node: Address, report: Report) -> settings.Settings:
-    wanted = {**settings.for_node(server, donor.database, node), **settings.of_pg_quorum(donor), SETTING: "on"}
+    wanted = {**settings.for_node(server, donor.database, node), **settings.of_pg_quorum(donor)}
     if donor.setting("quorum.cluster_slots") == "on":
         wanted["wal_level"] = "logical"
     if not server.is_running():  # an interrupted run has decided on the limits

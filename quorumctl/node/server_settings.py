@@ -77,7 +77,8 @@ def take_over(server: Server, local: Connection, donor: Connection, decided: set
         own = ours.get(name)
 
         # wal_level is never lowered, because a server with logical slots would not start.
-        if name in (*decided, "wal_level") or not settings.is_shared(name) or theirs.context == "internal":
+        if (name in (*decided, "wal_level", *settings.REMOVED) or not settings.is_shared(name)
+                or theirs.context == "internal"):
             continue
 
         # Defaults differ between major versions, and each keeps its own.

@@ -32,11 +32,8 @@ WILDCARDS = ("*", "0.0.0.0", "::")
 # Names the node whose archiving quorumctl has turned off; see src/replica/health/archive_check.c.
 ARCHIVING_STOPPED = "quorumctl.archiving_stopped"
 
-# What a new cluster gets, and what one of independent servers gets in addition.
-FOR_EVERY_CLUSTER, FOR_INDEPENDENT_SERVERS = (
-    dict(re.findall(kind + r'\("(.+?)", "(.*?)"\)',
-                    Path(__file__).parent.with_name("new_cluster_settings.def").read_text()))
-    for kind in ("FOR_EVERY_CLUSTER", "FOR_INDEPENDENT_SERVERS"))
+# A member that still runs release 1.5 may have these, which this release does not know.
+REMOVED = ("quorum.defer_read_barrier", "quorum.foreign_key_actions", "quorum.independent")
 
 # The patterns of each kind of setting that belongs to the machine.
 PER_NODE, TUNING, OVERRIDABLE = (
@@ -172,7 +169,7 @@ def protect_standbys(server: Server, local: Connection, wanted: Settings, report
 def of_pg_quorum(donor: Connection) -> Settings:
     return {name: value for name, value in donor.run(
         "SELECT name, setting FROM pg_settings WHERE name LIKE 'quorum.%'"
-        " AND source IN ('configuration file', 'command line')") if not is_per_node(name)}
+        " AND source IN ('configuration file', 'command line')") if not is_per_node(name) and name not in REMOVED}
 
 
 def for_joiner(server: Server, donor: Connection, node: Address) -> Settings:

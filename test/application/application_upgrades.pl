@@ -140,7 +140,7 @@ sub delete_user
 foreach my $round ('up', 'down')
 {
 	my $cluster = QuorumCluster->new(nodes => [ map { "${round}_n$_" } 1 .. 3 ], setup => 'tables',
-		conf => "quorum.election_timeout = 3s\nquorum.foreign_key_actions = on\n");
+		conf => "quorum.election_timeout = 3s\n");
 	my ($n1, $n2, $n3) = $cluster->nodes;
 	$cluster->wait_for_newest_log_format;
 	install_old_versions($cluster);

@@ -56,13 +56,13 @@ class Layout:
         # Disturbed servers on a busy machine are slow, and would do little else than elect leaders.
         lines = ["shared_preload_libraries = 'pg_quorum'", 'quorum.election_timeout = 2s',
                  'quorum.log_level = log', 'wal_retrieve_retry_interval = 500ms',
-                 f'quorum.lock_grace_period = {self.lock_grace_period}', 'quorum.foreign_key_actions = on']
+                 f'quorum.lock_grace_period = {self.lock_grace_period}']
         if self.parallel_apply:
             lines += ['quorum.min_parallel_apply_backlog = 0', 'quorum.apply_workers = 2']
         if self.slots:
             lines += ['wal_level = logical', 'quorum.cluster_slots = on', 'quorum.slot_sync_interval = 1s']
         if self.setup == 'marked':
-            lines += ['quorum.independent = on', 'quorum.read_lease = 500ms']
+            lines += ['quorum.read_lease = 500ms']
         if self.few_workers:
             lines += ['max_worker_processes = 9']
         return '\n'.join(lines)

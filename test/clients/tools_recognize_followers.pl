@@ -1,4 +1,4 @@
-# With quorum.report_recovery, pgx and Pgpool-II choose the right nodes before and after a switchover,
+# pgx and Pgpool-II choose the right nodes before and after a switchover,
 # and a follower can still be backed up.
 use strict;
 use warnings;
@@ -12,7 +12,7 @@ use Test::More;
 
 my $directory = PostgreSQL::Test::Utils::tempdir_short();
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'server',
-	conf => "quorum.report_recovery = on\nquorum.election_timeout = 10s\nfsync = off");
+	conf => "quorum.election_timeout = 10s\nfsync = off");
 my $leader = $cluster->wait_for_leader;
 my $database = $leader->sql('SELECT current_database()');
 $leader->sql('CREATE ROLE web LOGIN; CREATE ROLE checker LOGIN IN ROLE pg_monitor');

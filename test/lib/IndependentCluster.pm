@@ -88,7 +88,7 @@ sub _create_server
 	$machine->create_server;
 	append_to_file("$machine->{data}/pg_hba.conf",
 		"host app shop 127.0.0.1/32 trust\nhost wiki clerk_$name 192.0.2.$number/32 scram-sha-256\n");
-	append_to_file("$machine->{data}/postgresql.conf", "jit = off\nquorum.lock_grace_period = 1s\nquorum.foreign_key_actions = on\n");
+	append_to_file("$machine->{data}/postgresql.conf", "jit = off\nquorum.lock_grace_period = 1s\n");
 	$machine->sql($_)
 	  foreach "ALTER SYSTEM SET statement_timeout = '${number}min'", 'SELECT pg_reload_conf()',
 	  "CREATE ROLE shop LOGIN; CREATE ROLE clerk_$name LOGIN", "CREATE DATABASE wiki OWNER clerk_$name",
@@ -97,7 +97,6 @@ sub _create_server
 	return;
 }
 
-# Nobody sets quorum.independent.
 sub _form_in_sql
 {
 	my ($self, $first, @others) = @_;
@@ -315,13 +314,11 @@ sub require_shared
 		$self->_missing($machine, 'ledger', $self->acknowledged));
 }
 
-# Without quorum.independent, the servers' different configurations are reported, as the manual says.  So are their
-# different policies and privileges.
+# The servers' different policies and privileges are reported, as the manual says.
 sub problems
 {
 	my ($self) = @_;
-	my $filter = q{WHERE problem <> 'access_differs'}
-	  . ($self->{form} eq 'sql' ? q{ AND problem NOT IN ('settings_differ', 'login_rules_differ')} : '');
+	my $filter = q{WHERE problem <> 'access_differs'};
 	return map { $self->look($_, "SELECT node_name, problem, detail FROM quorum.problems $filter") || () } $self->machines;
 }
 

@@ -25,7 +25,8 @@ FROM (VALUES ($$init('n9', 'host=127.0.0.1', password => 'pw')$$),
 			 ($$create_cluster('n9', 'host=127.0.0.1', 'leader')$$),
 			 ($$join_cluster('n9', 'host=127.0.0.1', 'host=127.0.0.1', 'false')$$),
 			 ($$join_cluster('n9', 'host=127.0.0.1', via => 'host=127.0.0.1', overwrite => true)$$)) AS calls (call);
-SELECT is(current_setting('quorum.report_recovery'), 'off', 'create_cluster() has changed no setting');
+SELECT is(ARRAY[current_setting('quorum.report_recovery'), current_setting('quorum.token_retention_age')], '{on,3d}',
+	'a cluster from create_cluster() has the safe defaults too');
 
 CREATE ROLE tap_installer IN ROLE quorum_admin;
 GRANT EXECUTE ON FUNCTION quorum.init TO tap_installer;

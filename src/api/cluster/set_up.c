@@ -91,13 +91,6 @@ complete(const char *conninfo, const char *parameter, const char *role, const ch
 	return conninfo_with_default(conninfo_with_default(conninfo, "user", role), "port", port);
 }
 
-static void
-store_if_unset(const char *name, const char *value)
-{
-	if (setting_is_unset(name))
-		setting_store(name, value);
-}
-
 /* ---- quorum.init() ---- */
 
 static void
@@ -114,11 +107,9 @@ init(FunctionCallInfo fcinfo)
 	peer_role_set_up(conninfo, password);
 	check_leads_to_instance(conninfo, "this node", own_instance_id());
 
-#define FOR_EVERY_CLUSTER(name, value) store_if_unset(name, value);
-#define FOR_INDEPENDENT_SERVERS(name, value) if (writes == WRITES_ANY) store_if_unset(name, value);
-#include "../../../quorumctl/new_cluster_settings.def"
-	if (writes == WRITES_ANY)
-		setting_store("quorum.independent", "on");
+	/* The longest lease reaches followers in other regions, but would slow a primary's failover. */
+	if (writes == WRITES_ANY && setting_is_unset("quorum.read_lease"))
+		setting_store("quorum.read_lease", "500ms");
 	settings_reload();
 
 	create_first_node(node_name, conninfo, 0);

@@ -28,22 +28,10 @@ PG_FUNCTION_INFO_V1(quorum_clone_request);
 static const char *
 remedy_for(ProblemKind kind, bool is_witness)
 {
-	if (is_witness || !server_is_independent())
-		return problem_kinds[kind].remedy;
-	switch (kind)
-	{
-		case PROBLEM_LOST_STATE:
-			return "A restart does not help. Call quorum.rejoin_cluster() on that node, which keeps its local "
-				"data, and gives its replicated tables the cluster's rows.";
-		case PROBLEM_SETTINGS_DIFFER:
-		case PROBLEM_OTHER_SETTINGS_DIFFER:
-		case PROBLEM_LIMIT_IS_LOWER:
-		case PROBLEM_LOGIN_RULES_DIFFER:
-			return "If that server has clients and a configuration of its own, turn on quorum.independent "
-				"there. Otherwise give it the leader's settings and login rules.";
-		default:
-			return problem_kinds[kind].remedy;
-	}
+	if (kind == PROBLEM_LOST_STATE && !is_witness && server_is_independent())
+		return "A restart does not help. Call quorum.rejoin_cluster() on that node, which keeps its local "
+			"data, and gives its replicated tables the cluster's rows.";
+	return problem_kinds[kind].remedy;
 }
 
 static void

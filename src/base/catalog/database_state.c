@@ -14,7 +14,6 @@
 #include "base/catalog/database_state.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
-#include "base/node/config.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 
@@ -47,7 +46,7 @@ server_is_independent(void)
 
 	/* A witness replicates no database, but is not meant to have data either. */
 	shmem_get_identity(&identity);
-	return quorum_independent || (state != DATABASE_COMPLETE && state != DATABASE_INCOMPLETE && !identity.is_witness);
+	return state != DATABASE_COMPLETE && state != DATABASE_INCOMPLETE && !identity.is_witness;
 }
 
 void

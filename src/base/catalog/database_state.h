@@ -25,8 +25,8 @@ typedef enum DatabaseState
 extern DatabaseState database_state(void);
 
 /*
- * Has this server data of its own, so that no clone can replace it (P23)?  That holds unless its database
- * is known to be replicated as a whole, and also if quorum.independent says so.
+ * Has this server data and a configuration of its own, so that no clone can replace it (P23)?  That holds
+ * unless its database is known to be replicated as a whole.  Takes QuorumShmem->lock.
  */
 extern bool server_is_independent(void);
 

@@ -10,6 +10,7 @@
 #include "storage/spin.h"
 #include "utils/formatting.h"
 
+#include "base/catalog/database_state.h"
 #include "base/node/config.h"
 #include "base/util/compat_settings.h"
 #include "base/util/wait.h"
@@ -100,7 +101,7 @@ config_digest_is_other(const char *name)
 	for (int i = 0; i < digest_item_count; i++)
 		if (pg_strcasecmp(digest_items[i].name, name) == 0)
 			return false;
-	return !setting_belongs_to_machine(name);
+	return !setting_belongs_to_machine(name) && !setting_was_removed(name);
 }
 
 uint32
@@ -159,7 +160,7 @@ config_digest_differences(const ConfigDigest *other)
 	ConfigDigest own;
 	uint64		kinds = 0;
 
-	if (quorum_independent)
+	if (server_is_independent())
 		return 0;
 	config_digest_get(&own);
 	for (int i = 0; i < Min(own.count, other->count); i++)
@@ -395,10 +396,10 @@ config_digest_compare(void)
 	LWLockAcquire(QuorumShmem->lock, LW_SHARED);
 	leader_id = QuorumShmem->status.leader_id;
 	is_compared = QuorumShmem->identity.node_id != 0 && !QuorumShmem->identity.is_witness &&
-		QuorumShmem->identity.node_id != leader_id && !quorum_independent;
+		QuorumShmem->identity.node_id != leader_id;
 	LWLockRelease(QuorumShmem->lock);
 	config_digest_get(&own);
-	if (is_compared)
+	if (is_compared && !server_is_independent())
 	{
 		/* Without a leader the last result stays, because the election needs it. */
 		if (!known_nodes_find(leader_id, &node) || !known_node_is_fresh(&node))

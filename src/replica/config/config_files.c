@@ -23,6 +23,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/service_tables.h"
+#include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
 #include "base/util/run_sql.h"
@@ -102,7 +103,8 @@ stored_config_read(const char *kind)
 		ConfigItem *item = palloc(sizeof(ConfigItem));
 
 		*item = (ConfigItem) {sql_text(&rows, i, 0), sql_text(&rows, i, 1), sql_text(&rows, i, 2)};
-		items = lappend(items, item);
+		if (strcmp(kind, CONFIG_SETTING) != 0 || !setting_was_removed(item->name))
+			items = lappend(items, item);
 	}
 	return items;
 }

@@ -53,6 +53,7 @@
 #include "log/entries/writeset.h"
 #include "log/rows/table_rows.h"
 #include "replica/config/peer_password.h"
+#include "replica/config/removed_settings.h"
 #include "replica/config/stored_config.h"
 #include "replica/config/write_mode.h"
 #include "replica/health/config_check.h"
@@ -558,6 +559,7 @@ check_loop(MemoryContext loop_context)
 		{
 			lost_are_noted = lost_are_noted || try_to(note_lost_checks);
 			all_sent = lost_are_noted && try_to(send_results) && try_to(schedule_check);
+			(void) try_to(removed_settings_clean_catalogs);
 		}
 		all_sent = try_to(write_mode_record) && all_sent;
 		(void) try_to(peer_password_look);

@@ -29,7 +29,6 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "tables/current_entry.h"
 #include "tables/rows/removed_keys.h"
@@ -37,7 +36,7 @@
 Oid
 removed_keys_table(void)
 {
-	return quorum_foreign_key_actions ? get_relname_relid("removed_key", get_namespace_oid("quorum", true)) : InvalidOid;
+	return get_relname_relid("removed_key", get_namespace_oid("quorum", true));
 }
 
 bool
@@ -137,7 +136,7 @@ is_action_of_local_key(Relation table, const Trigger *trigger)
 bool
 removed_keys_are_noted(Relation table)
 {
-	TriggerDesc *triggers = quorum_foreign_key_actions ? CopyTriggerDesc(table->trigdesc) : NULL;
+	TriggerDesc *triggers = CopyTriggerDesc(table->trigdesc);
 
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
 		if (is_action_of_local_key(table, &triggers->triggers[i]))
@@ -149,7 +148,7 @@ void
 removed_keys_note(Relation table, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
 	/* A transaction that has written no WAL has only emptied an empty table. */
-	if (!quorum_foreign_key_actions || XactLastRecEnd == InvalidXLogRecPtr)
+	if (XactLastRecEnd == InvalidXLogRecPtr)
 		return;
 
 	/* The lookups can process invalidations, which replace table->trigdesc. */
@@ -170,8 +169,7 @@ removed_keys_note(Relation table, TupleTableSlot *old_row, TupleTableSlot *new_r
 void
 removed_keys_note_table(Oid relid)
 {
-	Relation	table = quorum_foreign_key_actions && relation_is_marked(relid) ?
-		try_table_open(relid, AccessShareLock) : NULL;
+	Relation	table = relation_is_marked(relid) ? try_table_open(relid, AccessShareLock) : NULL;
 
 	if (table == NULL)
 		return;

@@ -17,7 +17,7 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
-/* InvalidOid if quorum.foreign_key_actions is off, or the extension is older than 1.5. */
+/* InvalidOid if the extension is missing, or has yet to be updated to 1.5. */
 extern Oid	removed_keys_table(void);
 
 /* If so, the table's changes must be applied in the order of the log. */

@@ -73,7 +73,6 @@ statement_prepare(void)
 	if (prepared_at != 0 && prepared_at == GetCurrentStatementStartTimestamp())
 		return;
 	prepared_at = GetCurrentStatementStartTimestamp();
-	read_scope_begin_statement();
 	staleness_begin_statement();
 	has_waited = has_waited_late = found_no_quorum = false;
 }

@@ -28,8 +28,6 @@ typedef enum ReadScope
 /* Tables or large objects. */
 extern bool replicated_data_exists(void);
 
-extern void read_scope_begin_statement(void);
-
 /* Are only marked tables replicated, so that a statement may start without a barrier (late_barrier.h)? */
 extern bool barrier_is_deferred(void);
 

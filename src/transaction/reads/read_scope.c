@@ -42,7 +42,6 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
-#include "base/node/config.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat_query.h"
 #include "transaction/reads/plan_calls.h"
@@ -55,20 +54,11 @@ replicated_data_exists(void)
 	return shared_tables_exist() || database_capture_is_complete();
 }
 
-/* The setting at the statement's start.  If a function turns it off, it is too late to wait first. */
-static bool may_defer = true;
-
-pg_attribute_hot void
-read_scope_begin_statement(void)
-{
-	may_defer = quorum_defer_read_barrier;
-}
-
 /* A replicated schema has functions and definitions that the log may change, so no code there is known to be local. */
 pg_attribute_hot bool
 barrier_is_deferred(void)
 {
-	return may_defer && !replicated_schemas_exist() && !database_capture_is_complete() && shared_tables_exist();
+	return !replicated_schemas_exist() && !database_capture_is_complete() && shared_tables_exist();
 }
 
 /* ---- functions ---- */

@@ -68,8 +68,8 @@ $n1->sql(q{SELECT quorum.promote_nodes('n2', 'n3')});
 # ---- the result
 
 my $state = q{SELECT string_agg(concat_ws(' ', setting, pending_restart), ', ' ORDER BY name) FROM pg_settings
-	WHERE name IN ('quorum.database', 'quorum.foreign_key_actions', 'quorum.independent', 'quorum.read_lease', 'quorum.report_recovery')};
-$cluster->all_show($state, 'app f, on f, on f, 500 f, on f', 'all nodes have the settings of a new cluster, and no restart is pending');
+	WHERE name IN ('quorum.database', 'quorum.read_lease')};
+$cluster->all_show($state, 'app f, 500 f', 'all nodes have the settings of a new cluster, and no restart is pending');
 QuorumCluster::wait_until('no problem to be left', sub { $n1->sql('SELECT count(*) FROM quorum.problems') == 0 });
 unlike(slurp_file($_->logfile), qr/hush/, $_->name . ' has not logged the password') foreach $cluster->nodes;
 
@@ -80,7 +80,7 @@ my $pid = $n3->sql($worker);
 kill('KILL', $pid);
 QuorumCluster::wait_until('n3 to recover', sub { (eval { $n3->sql($worker) } || $pid) != $pid });
 $n1->sql('INSERT INTO flag VALUES (1)');
-is($n3->sql($state), 'app f, on f, on f, 500 f, on f', 'the settings survive a crash');
+is($n3->sql($state), 'app f, 500 f', 'the settings survive a crash');
 $cluster->all_show('SELECT id FROM flag', 1, 'and the node goes on applying');
 
 unlike(Shell::run($n1, 'quorumctl init --cluster 15/main -d app --name n1 --host 10.0.0.1 --independent --dry-run'),

@@ -71,21 +71,6 @@ sub reported
 	return is($shown, $expected, $name);
 }
 
-# Differences from the leader are reported only after they have lasted, so silence proves little at first.
-# But once a deliberate difference of $follower is reported, any other one would be too.
-sub compares_equal
-{
-	my ($follower, $leader) = @_;
-	my $pair = $follower->name . ' under ' . $leader->name;
-	$cluster->switch_over($leader);
-	$follower->sql(q{ALTER SYSTEM SET xmlbinary = hex; SELECT pg_reload_conf()});
-	reported($follower->name . " settings_differ xmlbinary = 'hex' (leader: 'base64')",
-		"$pair: only a deliberate difference is reported");
-	$follower->sql(q{ALTER SYSTEM RESET xmlbinary; SELECT pg_reload_conf()});
-	reported('', "$pair: and nothing without it");
-	return;
-}
-
 sub goes_on
 {
 	my ($node) = @_;
@@ -104,8 +89,6 @@ my $old_data = run_pg_upgrade($first, '--link');
 rename("$old_data/pg_quorum", $first->data_dir . '/pg_quorum') or die "rename: $!";
 $first->start;
 goes_on($first);
-compares_equal($first, $second);
-compares_equal($second, $first);
 
 # ---- without_its_journal_a_node_takes_no_writes_until_it_has_it -----------------------------------------------------
 $old_data = run_pg_upgrade($second, '--link');

@@ -12,7 +12,7 @@ use Test::More;
 
 plan(skip_all => 'a full disk needs mounts, and these root or sudo') unless SmallDisk::can_be_made();
 SmallDisk::leave_mount_namespace();
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, form => 0,
+my $cluster = QuorumCluster->new(setup => 'tables', database => 1, nodes => 3, form => 0,
 	conf => "quorum.election_timeout = '2s'\nwal_level = logical");
 SmallDisk::mount_for($_, 100) foreach $cluster->nodes;
 $cluster->form;

@@ -115,11 +115,6 @@ sub refusals
 	refuses(qr/has a quorum|voters are healthy|no leader/, 'heal needs a healthy majority');
 	$n2->start;
 
-	Healing::configure($n3, 'quorum.independent' => 'on');
-	Healing::wait_for_status($n3, qr/^$/);
-	$n3->ctl_is([ Healing::command($n3) ], 0, qr/\A\z/, 'it leaves an independent server alone');
-	Healing::configure($n3, 'quorum.independent' => undef);
-	Healing::wait_for_status($n3, $WAITING);
 	Lifecycle::wait_for_health($n1, 2);
 
 	my $copy = Machine->new('copy');

@@ -10,7 +10,7 @@ use SmallDisk;
 use Test::More;
 
 SmallDisk::leave_mount_namespace() if SmallDisk::can_be_made();
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3);
+my $cluster = QuorumCluster->new(setup => 'tables', database => 1, nodes => 3);
 my ($n1, $n2, $n3) = $cluster->nodes;
 $cluster->switch_over($n1);
 

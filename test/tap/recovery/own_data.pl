@@ -1,5 +1,4 @@
-# P23: no repair deletes what only one server has, unless an option on that server says so.  The independent
-# servers here are set up in SQL, so nothing has turned quorum.independent on.
+# P23: no repair deletes what only one server has, unless an option on that server says so.
 use strict;
 use warnings;
 use lib 'test/lib';

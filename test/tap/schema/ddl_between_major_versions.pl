@@ -81,6 +81,21 @@ start_cluster(@$_)->cleanup foreach [qw(new old log)], [qw(new old copy)], [qw(o
 my $cluster = start_cluster(qw(old new log));
 my ($old, $new) = $cluster->nodes;
 
+# Differences from the leader are reported only after they have lasted, so silence proves little at first.
+# But once a deliberate difference is reported, any other one would be too.
+foreach my $pair ([ $old, $new ], [ $new, $old ])
+{
+	my ($follower, $leader) = @$pair;
+	my $query = q{SELECT concat_ws(' ', node_name, detail) FROM quorum.problems WHERE problem ~ 'settings_differ|limit_is_lower'};
+	my $expected = $follower->name . " xmlbinary = 'hex' (leader: 'base64')";
+	my $shown;
+	$cluster->switch_over($leader);
+	$follower->sql($_) foreach 'ALTER SYSTEM SET xmlbinary = hex', 'SELECT pg_reload_conf()';
+	QuorumCluster::wait_until('the difference', sub { ($shown = $leader->sql($query)) =~ /\Q$expected/ }, 120);
+	is($shown, $expected, 'only a deliberate difference is reported of ' . $follower->name);
+	$follower->sql($_) foreach 'ALTER SYSTEM RESET xmlbinary', 'SELECT pg_reload_conf()';
+}
+
 # Runs the script on one node, and waits until both have applied it.
 sub run_on
 {

@@ -10,7 +10,7 @@ use Test::More;
 use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
-	conf => "quorum.foreign_key_actions = on\nquorum.min_parallel_apply_backlog = 0\nmax_prepared_transactions = 1");
+	conf => "quorum.min_parallel_apply_backlog = 0\nmax_prepared_transactions = 1");
 my $origin = $cluster->wait_for_leader;
 my ($node) = $cluster->followers;
 $origin->sql(q{
@@ -167,17 +167,13 @@ reports('^feed_owner_fkey', 'overwrite is reported');
 $origin->sql('INSERT INTO users (id) VALUES (22)');
 reports('^$', 'until the row is back');
 
-$node->sql($_) foreach 'ALTER SYSTEM SET quorum.foreign_key_actions = off', 'SELECT pg_reload_conf()';
-$node->poll_query_until('postgres', 'SHOW quorum.foreign_key_actions', 'off');
-$origin->sql('DELETE FROM users WHERE id = 23');
 settle();
-is($node->sql('SELECT count(*) FROM feed'), $feeds, 'neither deletes a row, nor does a deletion with the setting off');
+is($node->sql('SELECT count(*) FROM feed'), $feeds, 'neither deletes a row');
 
-$node->sql($_) foreach 'ALTER SYSTEM SET quorum.foreign_key_actions = on', 'SELECT pg_reload_conf()';
-$node->poll_query_until('postgres', 'SHOW quorum.foreign_key_actions', 'on');
+$node->sql('SET session_replication_role = replica; UPDATE feed SET owner = 9999 WHERE owner = 23');
 $node->sql('SELECT quorum.resync()');
 reports('^feed_owner_fkey', 'a resync reports orphans');
 settle();
-is(owners(23), 23, 'and leaves them');
+is(owners(23), 9999, 'and leaves them');
 
 done_testing();

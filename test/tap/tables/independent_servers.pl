@@ -93,14 +93,12 @@ is_refused($n3, [ $n3->join_through($n1), '--rebuild' ], qr/rejoin_cluster/, 'a 
 is_refused($n3, [ 'recover', $n3->server, qw(--accept-data-loss --rebuild) ], qr/local data/, 'a rebuild after a recovery');
 is_refused($n3, [ 'leave', $n3->server, '--restart' ], qr/--writable/, 'leaving a read-only database behind');
 
-# A difference is reported once it has lasted, so n3's report shows that n2 has had the time too.
+# The leader compares the settings at once before it hands over, and would keep its place if they counted.
 $n1->ctl_is([ 'switchover', $n1->server, 'n1' ], 0, qr/n1 is the leader/, 'a switchover');
-$n3->sql($_) foreach 'ALTER SYSTEM SET quorum.independent = off', 'SELECT pg_reload_conf()';
-wait_for($n1, q{SELECT string_agg(node_name || ' ' || problem, ', ' ORDER BY node_name, problem) FROM quorum.problems
-	WHERE problem ~ 'differ|lower'}, 'n3 limit_is_lower, n3 login_rules_differ, n3 other_settings_differ, n3 settings_differ');
-$n3->sql($_) foreach 'ALTER SYSTEM SET quorum.independent = on', 'SELECT pg_reload_conf()';
-ok(wait_for($n1, q{SELECT count(*) FROM quorum.problems WHERE problem ~ 'differ|lower'}, 0),
-	'the settings and login rules of independent servers may differ');
+$n3->sql($_) foreach 'ALTER SYSTEM SET quorum.leader_priority = 1', 'SELECT pg_reload_conf()';
+ok(wait_for($n1, 'SELECT leader_name FROM quorum.status', 'n3'), 'a server with settings and login rules of its own can lead');
+is($n1->sql(q{SELECT count(*) FROM quorum.problems WHERE problem ~ 'differ|lower'}), 0, 'and no difference is reported');
+$n3->sql($_) foreach 'ALTER SYSTEM RESET quorum.leader_priority', 'SELECT pg_reload_conf()';
 
 # ---- out of the cluster, and back
 

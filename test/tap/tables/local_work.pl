@@ -10,7 +10,7 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => 'quorum.independent = on');
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables');
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{
 	CREATE TABLE marked (id int PRIMARY KEY, n int NOT NULL, code numeric, name text, UNIQUE (code, name));
@@ -38,7 +38,6 @@ $node->sql(qq{
 	CREATE VIEW through_stable AS SELECT stable_read() FROM own WHERE id = 1;
 	CREATE FUNCTION reads_view() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (TABLE through_stable); END';
 	CREATE FUNCTION locks_first() RETURNS int LANGUAGE plpgsql AS 'BEGIN LOCK marked; RETURN ($one); END';
-	CREATE FUNCTION undeferred() RETURNS int LANGUAGE plpgsql SET quorum.defer_read_barrier = off AS 'BEGIN RETURN ($one); END';
 	CREATE FUNCTION is_taken(wanted int) RETURNS bool LANGUAGE plpgsql
 		AS 'BEGIN INSERT INTO marked VALUES (wanted, 0); RETURN false; EXCEPTION WHEN unique_violation THEN RETURN true; END';
 	CREATE EXTENSION tablefunc;
@@ -137,7 +136,6 @@ foreach my $sql (
 	'SELECT calls_stable()',
 	'SELECT reads_view()',
 	'SELECT locks_first()',
-	'SELECT undeferred()',
 	q{SELECT n FROM crosstab('SELECT id, 1, n FROM marked WHERE id = 1') AS (id int, n int)},
 	'SELECT WRITTEN WHERE is_taken(100 + WRITTEN)',
 	'INSERT INTO checked VALUES (WRITTEN) RETURNING n',
@@ -151,9 +149,7 @@ foreach my $sql (
 	"$repeatable READ ONLY; SELECT count(*) FROM pg_class; $one; COMMIT",
 	"$repeatable; SELECT pg_export_snapshot(); $one; COMMIT",
 	"$repeatable; SELECT FROM stamped WHERE n = WRITTEN; $one; COMMIT",
-	'SELECT hidden() FROM own WHERE id = 1',
-	"SET quorum.defer_read_barrier = off; SELECT mislabeled(id) FROM own WHERE id = 1; RESET ALL",
-	"SET quorum.defer_read_barrier = off; $repeatable; SELECT FROM copied; $one; COMMIT; RESET ALL")
+	'SELECT hidden() FROM own WHERE id = 1')
 {
 	is(run_behind($session, $sql), $written, $sql) or diag($session->error);
 }

@@ -297,8 +297,7 @@ sub write_on_busy_primary
 foreach my $setup ('tables', 'server')
 {
 	my $cluster = QuorumCluster->new(nodes => [ map { "$setup$_" } 1 .. 3 ], setup => $setup,
-		conf => "max_connections = 100\nquorum.election_timeout = 3s\nquorum.read_lease = 500ms\n"
-		  . ($setup eq 'tables' ? 'quorum.independent = on' : ''));
+		conf => "max_connections = 100\nquorum.election_timeout = 3s\nquorum.read_lease = 500ms");
 	my $leader = $cluster->wait_for_leader;
 	my ($node) = $cluster->followers;
 	$leader->sql(q{

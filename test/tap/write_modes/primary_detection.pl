@@ -28,7 +28,7 @@ sub attracts
 {
 	my ($node, $database) = @_;
 	my $read_only = as_client($node, "dbname=$database", 'SHOW transaction_read_only');
-	my $in_recovery = as_client($node, "dbname=$database options=-cquorum.report_recovery=on", 'SELECT pg_is_in_recovery()');
+	my $in_recovery = as_client($node, "dbname=$database", 'SELECT pg_is_in_recovery()');
 	my $libpq = as_client($node, "dbname=$database target_session_attrs=read-write", 'SELECT 1');
 	my $pooler = as_client($node, "dbname=$database user=pooler", 'SELECT 1');
 	return join(' ',
@@ -231,7 +231,7 @@ $node->stop('fast');
 rename($node->data_dir . '/pg_quorum', $node->data_dir . '/elsewhere') or die "rename: $!";
 $node->start;
 like(as_client($node, $host_list, 'SELECT 1'), qr/session is read-only/, 'a primary that has lost its directory is passed over');
-is($node->sql('SET quorum.report_recovery = on; SELECT pg_is_in_recovery()'), 't', 'also by Pgpool-II');
+is($node->sql('SELECT pg_is_in_recovery()'), 't', 'also by Pgpool-II');
 my $founder = WaitingSession->new($node);
 $founder->run('SELECT pg_advisory_lock(1)');
 $founder->run(sprintf(q{SELECT quorum.create_cluster_from_backup('alone', '%s')}, $node->peer_conninfo));

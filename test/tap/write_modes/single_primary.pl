@@ -96,8 +96,8 @@ $n1->sql('TRUNCATE invoice');
 	is($follower->query('LISTEN x')->{sqlstate}, '25006', 'LISTEN is for the leader');
 }
 
-# ---- with quorum.report_recovery, pg_is_in_recovery() agrees with in_hot_standby
-my $REPORT = 'SET quorum.report_recovery = on';
+# ---- pg_is_in_recovery() agrees with in_hot_standby
+my $OFF = 'SET quorum.report_recovery = off';
 my $IN_RECOVERY = 'SELECT pg_is_in_recovery(), in_sql(), in_atomic(), in_plpgsql(), * FROM in_view';
 {
 	my $leader = $cluster->wait_for_leader;
@@ -107,21 +107,21 @@ my $IN_RECOVERY = 'SELECT pg_is_in_recovery(), in_sql(), in_atomic(), in_plpgsql
 		CREATE FUNCTION in_atomic() RETURNS bool RETURN pg_is_in_recovery();
 		CREATE FUNCTION in_plpgsql() RETURNS bool PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN pg_is_in_recovery(); END';
 		CREATE VIEW in_view AS SELECT * FROM pg_is_in_recovery() AS answer}) foreach $cluster->nodes;
-	is($leader->sql("$REPORT; $IN_RECOVERY"), 'f|f|f|f|f', 'the leader is not in recovery');
-	is($follower->sql("PREPARE p AS $IN_RECOVERY; EXECUTE p; $REPORT; EXECUTE p; RESET ALL; EXECUTE p"),
+	is($leader->sql($IN_RECOVERY), 'f|f|f|f|f', 'the leader is not in recovery');
+	is($follower->sql("$OFF; PREPARE p AS $IN_RECOVERY; EXECUTE p; RESET ALL; EXECUTE p; $OFF; EXECUTE p"),
 		"f|f|f|f|f\nt|t|t|t|t\nf|f|f|f|f", 'a follower is, while the setting is on, also in functions, views and cached plans');
 
 	my $parallel = QuorumCluster::server_version() < 16 ? 'force_parallel_mode' : 'debug_parallel_query';
-	my $in_worker = "$REPORT; SET $parallel = on; SELECT pg_is_in_recovery(), in_plpgsql(), current_setting('in_hot_standby')";
+	my $in_worker = "SET $parallel = on; SELECT pg_is_in_recovery(), in_plpgsql(), current_setting('in_hot_standby')";
 	is($follower->sql($in_worker), 't|t|on', 'and in a parallel worker');
 	is($leader->sql($in_worker), 'f|f|off', "but not in the leader's");
 	is($follower->sql("\\c postgres quorum_operator\n$in_worker"), 'f|f|off', 'nor for a member of quorum_admin');
 
-	is($follower->sql("$REPORT; SELECT pg_current_wal_lsn() - 1 <= pg_last_wal_replay_lsn(),
+	is($follower->sql("SELECT pg_current_wal_lsn() - 1 <= pg_last_wal_replay_lsn(),
 			pg_current_wal_lsn() <= pg_last_wal_receive_lsn(), pg_is_wal_replay_paused(), pg_get_wal_replay_pause_state()"),
 		't|t|f|not paused', 'a follower shows the end of its own WAL; standby_lag.pl has the last byte');
-	is($leader->sql("$REPORT; SELECT pg_last_wal_receive_lsn() IS NULL"), 't', 'the leader receives none');
-	is($follower->sql("$REPORT; SET application_name = '$_'; SELECT pg_is_in_recovery()"), 'f', "$_ gets the true state")
+	is($leader->sql("SELECT pg_last_wal_receive_lsn() IS NULL"), 't', 'the leader receives none');
+	is($follower->sql("SET application_name = '$_'; SELECT pg_is_in_recovery()"), 'f', "$_ gets the true state")
 	  foreach 'pgBackRest [backup]', 'barman', 'quorumctl';
 
 	# On a standby, pg_dump omits the contents of unlogged relations without a warning.
@@ -131,7 +131,7 @@ my $IN_RECOVERY = 'SELECT pg_is_in_recovery(), in_sql(), in_atomic(), in_plpgsql
 	{
 		my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
 		system_or_bail('pg_dump', '--no-sync', '-j2', '-Fd', '-f', $dump, '-t', 'cache', '-d',
-			$follower->connstr('postgres') . " user=application application_name=$name options=-cquorum.report_recovery=on");
+			$follower->connstr('postgres') . " user=application application_name=$name");
 		command_like([ 'pg_restore', '-f', '-', $dump ], qr/^1\n2\n.*cache_id_seq', 2, true/ms,
 			"pg_dump, named $name, saves a follower's unlogged table and sequence");
 	}
@@ -172,7 +172,7 @@ is($cluster->wait_for_leader->sql('SELECT count(*), count(DISTINCT no) FROM invo
 	my $reader = WaitingSession->new($new);
 	my $holder = WaitingSession->new($new);
 	$holder->run('SELECT pg_advisory_lock(7)');
-	$reader->run("$REPORT; PREPARE p AS $IN_RECOVERY");
+	$reader->run("PREPARE p AS $IN_RECOVERY");
 	is($reader->run('EXECUTE p'), 't|t|t|t|t', 'a session of a follower is in recovery');
 	$old->sql("SELECT quorum.transfer_leadership('" . $new->name . "')");
 	QuorumCluster::wait_until('the new writer', sub { $new->sql('SELECT quorum.is_writer()') eq 't' });

@@ -1,5 +1,5 @@
 # Tier: extra
-# With quorum.report_recovery, the usual query for a standby's lag in seconds works on a follower.
+# The usual query for a standby's lag in seconds works on a follower.
 use strict;
 use warnings;
 
@@ -15,18 +15,17 @@ my ($follower) = $cluster->followers;
 $leader->sql(q{CREATE TABLE t (id int PRIMARY KEY); SELECT quorum.replicate('t')});
 $cluster->wait_applied;
 
-my $REPORT = 'SET quorum.report_recovery = on';
 my $LAG = q{CASE WHEN pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0
 	ELSE extract(epoch FROM now() - pg_last_xact_replay_timestamp()) END};
 
 sub comes_true
 {
 	my ($condition, $name) = @_;
-	my $came_true = eval { QuorumCluster::wait_until($name, sub { $follower->sql("$REPORT; SELECT $condition") eq 't' }, 30); 1 };
+	my $came_true = eval { QuorumCluster::wait_until($name, sub { $follower->sql("SELECT $condition") eq 't' }, 30); 1 };
 	return ok($came_true, $name);
 }
 
-is($leader->sql("$REPORT; SELECT pg_last_xact_replay_timestamp() IS NULL"), 't', 'the leader replays nothing');
+is($leader->sql("SELECT pg_last_xact_replay_timestamp() IS NULL"), 't', 'the leader replays nothing');
 comes_true('pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn()', 'a current follower has replayed all that it has received');
 
 my $holder = WaitingSession->new($follower);
