@@ -39,7 +39,9 @@ ALTER TABLE article DROP CONSTRAINT item_pkey;
 ALTER TABLE article ADD PRIMARY KEY (id, shelf_id);
 COMMIT;
 
--- drop_needs_cascade
+-- only_empty_tables_can_be_dropped
+DROP TABLE article, shelf CASCADE;
+TRUNCATE article, shelf;
 DROP TABLE article, shelf CASCADE;
 SELECT count(*) FROM quorum.tables WHERE table_name IN ('shelf', 'article');
 DROP TABLE unshared;

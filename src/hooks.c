@@ -320,7 +320,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	if (access == OAT_DROP)
 	{
 		extension_guard_note_drop(class_id, object_id);
-		guard_note_drop(class_id, object_id);
+		guard_note_drop(class_id, object_id, sub_id);
 		cascade_note_drop(class_id, object_id, sub_id, argument);
 		name_changes_note(class_id, object_id, sub_id);
 	}

@@ -351,7 +351,8 @@ DDL = {
             "PERFORM setval('loose', -1)",
             'ALTER TABLE {t} ADD IF NOT EXISTS y serial; UPDATE {t} SET n = {r} WHERE id = {a}',
             'TRUNCATE {t} CASCADE',
-            'DROP TABLE {t} CASCADE')], setups=ALL_SETUPS),
+            'DROP TABLE {t} CASCADE',
+            'TRUNCATE {t} CASCADE; DROP TABLE {t} CASCADE')], setups=ALL_SETUPS),
     'accented-column': Kind('', [
         '''ALTER TABLE {t} ADD IF NOT EXISTS "é" text DEFAULT 'ö{r}' ''',
         'ALTER TABLE {t} DROP IF EXISTS "é"'], setups=ALL_SETUPS),
@@ -385,25 +386,26 @@ DDL = {
         'ALTER TABLE {t} DROP IF EXISTS w{z} CASCADE',
         'DROP TABLE IF EXISTS m{old} CASCADE'], setups='marked'),
     'mark-new': Kind('scratch', [
-        'DROP TABLE IF EXISTS {s} CASCADE ; CREATE TABLE {s} (id int PRIMARY KEY, n int, v text) ; '
+        'TRUNCATE {s} ; DROP TABLE {s} CASCADE ; CREATE TABLE {s} (id int PRIMARY KEY, n int, v text) ; '
         "SELECT quorum.replicate('{s}')",
         'CREATE TABLE m{new} (id serial PRIMARY KEY, n int, v text) ; '
         "INSERT INTO m{new} (n) SELECT generate_series(0, {a}) ; SELECT quorum.replicate('m{new}')",
         'CREATE TABLE m{new} (id int PRIMARY KEY, n int, v text, k int REFERENCES acct) ; '
         "SELECT quorum.replicate('m{new}') ; INSERT INTO m{new} (id, k) VALUES ({a}, {k})",
         'ALTER TABLE m{old} ADD x{new} int DEFAULT {a}',
-        'DROP TABLE IF EXISTS m{old} CASCADE'], setups='marked'),
+        'TRUNCATE m{old} ; DROP TABLE m{old} CASCADE'], setups='marked'),
     'mark-cycle': Kind('', [
         'CREATE TABLE hen (id int PRIMARY KEY, n int, egg int) ; '
         'CREATE TABLE egg (id int PRIMARY KEY, hen int REFERENCES hen) ; '
         'INSERT INTO hen SELECT g, g, g FROM generate_series(0, 3) g ; INSERT INTO egg SELECT id, id FROM hen ; '
         "ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES egg ; SELECT quorum.replicate_tables('{{hen,egg}}')",
         'ALTER TABLE egg ADD x{new} int DEFAULT {a}',
-        'DROP TABLE IF EXISTS hen, egg CASCADE'], setups='marked'),
+        'TRUNCATE hen, egg ; DROP TABLE hen, egg CASCADE'], setups='marked'),
     # The first is refused at COMMIT, because the new table is local.
     'marked-swap': Kind('scratch', [
         'DO $$BEGIN CREATE TABLE loaded (id int PRIMARY KEY, n int, v text); ' + marking +
-        'ALTER TABLE {s} RENAME TO former; ALTER TABLE loaded RENAME TO {s}; DROP TABLE former CASCADE; END$$'
+        'ALTER TABLE {s} RENAME TO former; ALTER TABLE loaded RENAME TO {s}; '
+        'TRUNCATE former; DROP TABLE former CASCADE; END$$'
         for marking in ('', "PERFORM quorum.replicate('loaded'); ")], setups='marked'),
     'site-key': Kind('', [
         'ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS local_{node}_k, '

@@ -53,7 +53,7 @@ my %conflicting = (
 	'drop-table' => {
 		shared => $COUPON,
 		own => 'CREATE TABLE trial.history AS SELECT id, coupon AS old_row FROM coupon',
-		sql => 'DROP TABLE coupon CASCADE' },
+		sql => 'DELETE FROM coupon; DROP TABLE coupon CASCADE' },
 	'retype-viewed' => {
 		shared => $COUPON,
 		own => 'CREATE MATERIALIZED VIEW trial.old AS SELECT legacy FROM coupon',
@@ -129,9 +129,11 @@ sub finish
 	$self->make_way;
 
 	# A copy of the tables keeps a dropped one as a local table, if local objects need it.
-	$cluster->execute($neighbor, 'DROP TABLE IF EXISTS coupon') if $self->{sql} =~ /^DROP TABLE/;
+	$cluster->execute($neighbor, 'DROP TABLE IF EXISTS coupon') if $self->{sql} =~ /DROP TABLE/;
 	$cluster->require_shared($_) foreach $cluster->machines;
-	return $cluster->change_shared($caller, 'DROP TABLE IF EXISTS coupon, voucher CASCADE');
+	my $emptying = $cluster->execute($caller, q{SELECT string_agg(format('DELETE FROM %I;', table_name), ' ')
+		FROM quorum.tables WHERE table_name IN ('coupon', 'voucher')});
+	return $cluster->change_shared($caller, "$emptying DROP TABLE IF EXISTS coupon, voucher CASCADE");
 }
 
 1;

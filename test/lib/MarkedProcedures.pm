@@ -201,6 +201,15 @@ sub delete_user
 	return $cluster->accept_shared($caller);
 }
 
+# After an overwrite, the operator drops the old rows of the marked tables, which a server has set aside.
+sub _drop_saved_rows
+{
+	my ($cluster, $machine) = @_;
+	$cluster->execute($machine, 'SELECT count(*) FROM account');    # waits for the overwrite
+	return $cluster->execute($machine, $cluster->execute($machine,
+		q{SELECT string_agg(format('DROP SCHEMA %I CASCADE;', nspname), ' ') FROM pg_namespace WHERE nspname ^@ 'set_aside_'}));
+}
+
 # ---- an application's own upgrade
 
 # Returns the migration, which these servers have run.  Its random values need an overwrite.
@@ -220,6 +229,7 @@ sub _upgrade_servers
 		$cluster->execute($machine, $migration);
 	}
 	$cluster->execute($machines[0], 'SELECT quorum.resume_tables(overwrite => true)');
+	_drop_saved_rows($cluster, $_) foreach @machines;
 	is($cluster->execute($caller, 'SELECT sum(credit) FROM account'), $credit, 'the rows are converted once');
 	$cluster->accept_shared($caller);
 	return $migration;
@@ -242,7 +252,8 @@ sub miss_upgrade
 		grep { $_ ne $machine->name } $cluster->look($machine, q{SELECT node_name FROM quorum.problems WHERE problem = 'not_upgraded'});
 	});
 	$cluster->execute($machine, $migration);
-	return $cluster->execute($machine, 'SELECT quorum.resume_tables()');
+	$cluster->execute($machine, 'SELECT quorum.resume_tables()');
+	return _drop_saved_rows($cluster, $machine);
 }
 
 # ---- dumps
@@ -399,7 +410,7 @@ sub heal
 	my $leader = $cluster->leader;
 	$cluster->execute($leader, q{CREATE TABLE ballast (v text, id serial PRIMARY KEY); SELECT quorum.replicate('ballast')});
 	Healing::compact_log($leader, grep { $_ != $leader } $cluster->others($machine));
-	$cluster->execute($leader, 'DROP TABLE ballast CASCADE');
+	$cluster->execute($leader, 'TRUNCATE ballast; DROP TABLE ballast CASCADE');
 	$machine->start;
 	return _try_as_replica($cluster, $machine, 'heal');
 }
@@ -514,6 +525,7 @@ sub leave_and_return
 	$cluster->require_own($machine);
 	_miss($cluster, $machine, $change);
 	_join($cluster, $machine, $change, 'overwrites');
+	_drop_saved_rows($cluster, $machine);
 	return $cluster->allow_marking($machine);
 }
 

@@ -1,6 +1,6 @@
 -- DDL on a replicated table: which statements are accepted, and the SQLSTATE of the others.
 -- Not in one transaction, because each shared statement is to commit through the log.
-SELECT plan(19);
+SELECT plan(20);
 
 SET client_min_messages = warning;
 CREATE TABLE migrated (id int PRIMARY KEY, n int, old text);
@@ -32,7 +32,9 @@ SELECT throws_ok($$SET LOCAL quorum.ddl = 'local'; ALTER TABLE migrated ADD x in
 SELECT throws_ok('DROP TABLE migrated', '0A000', NULL, 'DROP TABLE without CASCADE');
 
 -- ---- dropping
-SELECT lives_ok('DROP TABLE migrated CASCADE', 'DROP TABLE with CASCADE');
+SELECT throws_ok('DROP TABLE migrated CASCADE', '55000', NULL, 'a table that has rows');
+TRUNCATE migrated;
+SELECT lives_ok('DROP TABLE migrated CASCADE', 'an empty table, with CASCADE');
 SELECT hasnt_table('migrated');
 SELECT is((SELECT count(*) FROM quorum.tables WHERE table_name = 'migrated'), 0::bigint, 'the table is no longer listed');
 

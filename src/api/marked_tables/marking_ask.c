@@ -260,7 +260,7 @@ report_refusals(const List *answers, const Marking *marking)
 				 refused != NULL ? errhint("Run the same upgrade on every node, with quorum.ddl set to \"local\".") :
 				 reassigns ? errhint(RENUMBER_HINT) :
 				 errhint("If all nodes are upgraded, call quorum.resume_tables(overwrite => true). "
-						 "That replaces the rows of the other nodes with this node's.")));
+						 "The other nodes then set their rows aside, and get this node's.")));
 	if (first != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -268,7 +268,7 @@ report_refusals(const List *answers, const Marking *marking)
 				 errdetail_internal("%s", detail.data),
 				 lacks_objects ? errhint("Create the missing objects on each node. They are not copied with a table.") :
 				 rows_differ ? errhint("Make the rows equal, or call quorum.replicate_tables() with overwrite => true "
-									   "on the node whose rows are right. That deletes the rows of the other nodes.") :
+									   "on the node whose rows are right. The other nodes then set theirs aside.") :
 				 reassigns ? errhint(RENUMBER_HINT) : errhint(CONFLICT_HINT)));
 }
 
@@ -350,7 +350,8 @@ report_overwrite(const Answer *answer)
 	ereport(NOTICE,
 			(errmsg("the rows of table \"%s\" on node \"%s\" are replaced at commit",
 					answer->table->table_name, answer->node->member->node_name),
-			 errdetail_internal("%s", describe_rows(answer))));
+			 errdetail_internal("%s", describe_rows(answer)),
+			 errhint("That node saves its rows in a schema that its quorum.problems names.")));
 	if (answer->references.changed != NULL)
 		referenced_rows_warn(answer->node->member->node_name, answer->references.changed);
 }

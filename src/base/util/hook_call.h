@@ -129,7 +129,7 @@ extern void barrier_note_function(Oid function);
 
 /* Before an object is dropped, and after one was altered. */
 extern void extension_guard_note_drop(Oid class_id, Oid object_id);
-extern void guard_note_drop(Oid class_id, Oid object_id);
+extern void guard_note_drop(Oid class_id, Oid object_id, int sub_id);
 extern void local_effects_note_change(Oid class_id, Oid object_id);
 
 /* After a client has given an object another name or schema.  The last is also for drops. */

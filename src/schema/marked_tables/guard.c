@@ -4,7 +4,8 @@
  *
  * The shared parts of a marked table are the same on all nodes because only the log may change them.  A
  * statement that does so and is not being replicated (table_ddl.h) is refused with 0A000.  That includes
- * those that reach the table indirectly, by CASCADE or by inheritance.
+ * those that reach the table indirectly, by CASCADE or by inheritance.  A replicated DROP TABLE is refused
+ * too, with 55000, unless the table is empty.
  *
  * Must never stand in the way of the apply worker.  Locks: those that the statement is about to take itself, and none on a table that is replicated already; ACCESS EXCLUSIVE
  * on a schema that gets another name.
@@ -340,14 +341,32 @@ guard_note_rename(Oid class_id, Oid object_id)
 			   "Use ALTER TABLE or ALTER INDEX, with quorum.ddl set to \"replicated\".");
 }
 
+/*
+ * Installers and restore scripts drop tables without knowing that other servers use them.  The statement
+ * has locked the table on all nodes, and certification rejects it if this node lacks an earlier write.
+ */
+static void
+refuse_drop_with_rows(Oid relid)
+{
+	if (marked_table_has_rows(relid))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot drop replicated table \"%s\" because it has rows", get_rel_name(relid)),
+				 errdetail("The rows would be deleted on all nodes."),
+				 errhint("If no node needs them, empty the table with TRUNCATE or DELETE first. To keep "
+						 "them on the other nodes, call quorum.unreplicate() first.")));
+}
+
 /* Whatever drops it: DROP SCHEMA ... CASCADE, DROP OWNED, DROP TYPE ... CASCADE; or one of our triggers. */
 void
-guard_note_drop(Oid class_id, Oid object_id)
+guard_note_drop(Oid class_id, Oid object_id, int sub_id)
 {
 	if (am_apply_worker)
 		return;
 	if (class_id == RelationRelationId && is_active(marked_table_of(object_id)))
 		refuse(marked_table_of(object_id), is_active(object_id) ? "drop" : "drop a unique index of", CASCADE_HINT);
+	if (class_id == RelationRelationId && sub_id == 0 && relation_is_marked(object_id))
+		refuse_drop_with_rows(object_id);
 	if (class_id == ConstraintRelationId && is_active(table_of_constraint(object_id)))
 		refuse(table_of_constraint(object_id), "drop a constraint of", CASCADE_HINT);
 	if (class_id == TriggerRelationId && is_active(table_of_our_trigger(object_id)))

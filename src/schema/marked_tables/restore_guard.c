@@ -80,11 +80,20 @@ stop_at_row(void *context, TupleTableSlot *slot)
 	return false;
 }
 
+bool
+marked_table_has_rows(Oid relid)
+{
+	Relation	table = table_open(relid, AccessShareLock);
+	bool		has_rows = !table_slots_visit(table, InvalidSnapshot, stop_at_row, NULL);
+
+	table_close(table, NoLock);
+	return has_rows;
+}
+
 static void
 check_write(Oid relid)
 {
 	MemoryContext old_context;
-	Relation	table;
 	uint64		read_index;
 
 	if (!is_marked(relid) || list_member_oid(found_empty, relid))
@@ -93,14 +102,12 @@ check_write(Oid relid)
 	/* This node may not have applied the table's first rows yet. */
 	if (!read_wait_for_quorum(READ_ACKNOWLEDGED, &read_index))
 		report_no_linearizable_read();
-	table = table_open(relid, AccessShareLock);
-	if (!table_slots_visit(table, InvalidSnapshot, stop_at_row, NULL))
+	if (marked_table_has_rows(relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot write to replicated table \"%s\" while restoring a dump", get_rel_name(relid)),
 				 errdetail("The table is not empty, and the change would take effect on all servers."),
 				 errhint(RESTORE_HINT)));
-	table_close(table, NoLock);
 	old_context = MemoryContextSwitchTo(TopMemoryContext);
 	found_empty = lappend_oid(found_empty, relid);
 	MemoryContextSwitchTo(old_context);

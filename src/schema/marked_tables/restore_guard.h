@@ -22,4 +22,7 @@ extern bool restore_is_guarded(void);
 extern void restore_guard_utility(UtilityCall *call);
 extern void restore_guard_start(QueryCall *call);
 
+/* Under the latest snapshot, and whatever the user's privileges and the table's policies are. */
+extern bool marked_table_has_rows(Oid relid);
+
 #endif							/* QUORUM_RESTORE_GUARD_H */

@@ -137,8 +137,8 @@ classify_drop(const DropStmt *statement)
 	if (statement->removeType == OBJECT_TABLE && statement->behavior != DROP_CASCADE)
 	{
 		result.scope = TABLE_REFUSED;
-		result.hint = "Use DROP TABLE ... CASCADE to drop the table on all nodes, with the objects that depend on "
-			"it there. To keep it on the other nodes, call quorum.unreplicate() first.";
+		result.hint = "Empty the table and use DROP TABLE ... CASCADE to drop it on all nodes, with the objects "
+			"that depend on it there. To keep it on the other nodes, call quorum.unreplicate() first.";
 	}
 	return result;
 }

@@ -203,23 +203,39 @@ name_conflict_save_rows(Oid relid)
 					   "privileges. The saved rows are dropped if the cluster has all of them.")));
 }
 
+/* The table that this transaction has saved the rows in.  The schema may have those of earlier times too. */
+static Oid
+newly_saved_table(Oid schema)
+{
+	ListCell   *cell;
+
+	foreach(cell, internal_query_oids(psprintf("SELECT oid FROM pg_class WHERE relnamespace = %u", schema)))
+	{
+		Relation	relation = try_relation_open(lfirst_oid(cell), AccessShareLock);
+		bool		is_new = relation != NULL && relation->rd_createSubid != InvalidSubTransactionId;
+
+		if (relation != NULL)
+			relation_close(relation, AccessShareLock);
+		if (is_new)
+			return lfirst_oid(cell);
+	}
+	return InvalidOid;
+}
+
 void
 name_conflict_drop_saved_rows(Oid relid)
 {
 	char	   *schema_name = psprintf(ASIDE_FORMAT, relid);
 	Oid			schema = get_namespace_oid(schema_name, true);
-	Oid			copy = OidIsValid(schema) ? get_relname_relid(get_rel_name(relid), schema) : InvalidOid;
-	Relation	relation = OidIsValid(copy) ? try_relation_open(copy, AccessShareLock) : NULL;
-	bool		is_new = relation != NULL && relation->rd_createSubid != InvalidSubTransactionId;
+	Oid			copy = OidIsValid(schema) ? newly_saved_table(schema) : InvalidOid;
 
-	if (relation != NULL)
-		relation_close(relation, AccessShareLock);
+	if (!OidIsValid(copy))
+		return;
 
 	/* The texts are compared because not every type has an equality operator, and some ignore differences. */
-	if (!is_new || internal_query_value(psprintf("SELECT format('%%s', r.*) FROM ONLY %s AS r"
-												 " EXCEPT SELECT format('%%s', r.*) FROM ONLY %s AS r",
-												 qualified_name_of(copy), qualified_name_of(relid)),
-										0, NULL, NULL) != NULL)
+	if (internal_query_value(psprintf("SELECT format('%%s', r.*) FROM ONLY %s AS r"
+									  " EXCEPT SELECT format('%%s', r.*) FROM ONLY %s AS r",
+									  qualified_name_of(copy), qualified_name_of(relid)), 0, NULL, NULL) != NULL)
 		return;
 	run_sql(psprintf("DROP TABLE %s", qualified_name_of(copy)));
 	if (internal_query_value("SELECT 1 FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid = $1",

@@ -5,7 +5,8 @@
  * The origin always sends its rows, because a node that is down may need them.  Each node compares its
  * copy with the origin's checksum when it applies the marking, and skips the rows if they are equal.
  *
- * Must never delete a row unless the caller has asked for it.  Locks: the caller's.
+ * Must never delete a row unless the caller has asked for it, and it has been set aside.
+ * Locks: the caller's.
  */
 #include "postgres.h"
 
@@ -19,6 +20,7 @@
 #include "base/util/require.h"
 #include "log/rows/table_rows.h"
 #include "tables/apply_internal.h"
+#include "tables/definitions/name_conflicts.h"
 #include "tables/rows/existing_copy.h"
 #include "tables/rows/referenced_rows.h"
 
@@ -73,6 +75,7 @@ existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite)
 		if (!may_overwrite)
 			return false;
 
+		name_conflict_save_rows(relid);
 		referenced_rows_remember(relid, false);
 
 		/* With TRUNCATE, a transaction that has an older snapshot would find the table empty. */

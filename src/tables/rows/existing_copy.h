@@ -20,7 +20,8 @@ extern TableSum *existing_copy_sums(Oid relid, uint32 bucket_count);
 
 /*
  * Apply: prepares a copy that has the right definition for the origin's rows.  Equal rows stay, and
- * others are deleted if may_overwrite.  Returns false, and changes nothing, if other rows remain.
+ * others are set aside and deleted if may_overwrite.  Returns false, and changes nothing, if other
+ * rows remain.
  */
 extern bool existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite);
 

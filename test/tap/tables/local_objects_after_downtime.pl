@@ -250,7 +250,7 @@ $renaming->run('BEGIN; ALTER TABLE red RENAME TO swap; ALTER TABLE green RENAME 
 	ALTER TABLE draft RENAME TO final; ALTER INDEX red_pkey RENAME TO swap; ALTER INDEX green_pkey RENAME TO red_pkey;
 	ALTER INDEX swap RENAME TO green_pkey; DROP TABLE doomed, saved CASCADE');
 $renaming->run(q{CREATE TABLE loaded (id int PRIMARY KEY); INSERT INTO loaded VALUES (2); SELECT quorum.replicate('loaded');
-	ALTER TABLE reborn RENAME TO swap; ALTER TABLE loaded RENAME TO reborn; DROP TABLE swap CASCADE});
+	ALTER TABLE reborn RENAME TO swap; ALTER TABLE loaded RENAME TO reborn; DELETE FROM swap; DROP TABLE swap CASCADE});
 my $log_start = -s $away->logfile;
 $rejoining->send($rejoin);
 QuorumCluster::wait_until('the rejoin to get past an idle transaction, and to wait for the renames', sub {

@@ -88,7 +88,7 @@ QuorumCluster::wait_until('the second index to wait',
 	sub { $n1->sql(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ 'ON pair'}) > 0 });
 is($earlier->query('COMMIT') . ', ' . $later->answer, '00000 I, 00000 I', 'two sessions create unique indexes at once');
 all_show(indexes_of('pair'), 'pair_a_idx pair_b_idx pair_pkey', 'and all nodes have both');
-$n1->sql('DROP TABLE pair CASCADE');
+$n1->sql('TRUNCATE pair; DROP TABLE pair CASCADE');
 
 # ---- a conversion runs once
 
@@ -139,6 +139,35 @@ $n1->refuses('a serial column of an owner that other nodes lack', 'SET ROLE lone
 $n1->sql('SET ROLE lonely; ALTER TABLE author ADD born date');
 $n1->sql('ALTER TABLE author OWNER TO app');
 
+# ---- only an empty table can be dropped
+
+$_->sql('CREATE ROLE installer; CREATE SCHEMA site AUTHORIZATION installer; CREATE DOMAIN site.number AS int;
+	GRANT USAGE ON SCHEMA site TO app; GRANT CREATE ON SCHEMA site TO app') foreach $cluster->nodes;
+mark('site.users', 'id site.number PRIMARY KEY', 'VALUES (1)');
+mark('vacant', 'id int PRIMARY KEY', 'SELECT 1 WHERE false');
+$n2->sql('ALTER TABLE site.users ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY');
+$n2->refuses($_, $_, '55000', qr/"users" because it has rows.*HINT: .*TRUNCATE.*unreplicate/s)
+  foreach 'DROP TABLE IF EXISTS site.users CASCADE', 'DROP TABLE vacant, site.users CASCADE',
+  'SET ROLE app; DROP TABLE site.users CASCADE', 'SET ROLE installer; DROP TABLE site.users CASCADE';
+$n2->refuses($_, $_, '0A000', qr/cannot drop/)
+  foreach 'DROP SCHEMA site CASCADE', 'DROP OWNED BY installer CASCADE', 'DROP DOMAIN site.number CASCADE';
+$n2->refuses('a row of the same transaction', 'INSERT INTO vacant VALUES (1); DROP TABLE vacant CASCADE', '55000', qr/has rows/);
+foreach my $level ('READ COMMITTED', 'REPEATABLE READ')
+{
+	my ($inserting, $dropping) = map { WireClient->new($_) } $n3, $n2;
+	$inserting->query('BEGIN; INSERT INTO vacant VALUES (1)');
+	$dropping->ask("BEGIN ISOLATION LEVEL $level; SELECT 1; DROP TABLE vacant CASCADE; COMMIT");
+	QuorumCluster::wait_until('the DROP to wait for the other node',
+		sub { $n3->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ~ '^SELECT quorum.hold_tables'}) > 0 });
+	is($inserting->query('COMMIT'), '00000 I', 'another node commits the first row');
+	like($dropping->answer, qr/^55000/, "which a waiting DROP sees in $level");
+	$_->close foreach $inserting, $dropping;
+	$n3->sql('DELETE FROM vacant');
+}
+all_show('TABLE site.users', 1, 'all nodes still have the table');
+migrate($n1, 'TRUNCATE site.users; DROP TABLE site.users, vacant CASCADE');
+all_show(q{SELECT to_regclass('site.users')}, '', 'an emptied table is dropped everywhere');
+
 # ---- local foreign keys, when the new rows come from the origin
 
 mark('parent', 'id int PRIMARY KEY', 'VALUES (1), (2)');
@@ -168,23 +197,24 @@ is($marking->query(q{BEGIN; SELECT quorum.replicate('late')}), '00000 T', 'a tab
 $n1->sql('ALTER TABLE fresh RENAME TO stale', timeout => 90);
 like($marking->query('COMMIT'), qr/^40001/, 'and fails if the referenced table is renamed meanwhile');
 $n2->sql('DROP TABLE late');
-$n1->sql('DROP TABLE stale CASCADE');
+$n1->sql('TRUNCATE stale; DROP TABLE stale CASCADE');
 
 # ---- a marked table's name stays on a marked table
 
 mark('rate', 'id int PRIMARY KEY', 'VALUES (1)');
 my $load = 'CREATE TABLE loaded (LIKE rate INCLUDING ALL); INSERT INTO loaded VALUES (2)';
 my $swap = 'ALTER TABLE rate RENAME TO former; ALTER TABLE loaded RENAME TO rate';
-foreach my $sql ("$load; $swap", "$load; $swap; DROP TABLE former CASCADE", 'DROP TABLE rate CASCADE; SELECT 1 AS id INTO rate',
+my $drop_former = 'TRUNCATE former; DROP TABLE former CASCADE';
+foreach my $sql ("$load; $swap", "$load; $swap; $drop_former", 'TRUNCATE rate; DROP TABLE rate CASCADE; SELECT 1 AS id INTO rate',
 	'ALTER TABLE rate SET SCHEMA archive; CREATE TABLE rate (id int) PARTITION BY LIST (id)')
 {
 	$n1->refuses($sql, "BEGIN; $sql; COMMIT", '0A000', qr/name of replicated table "rate".*HINT: .*quorum.replicate/s);
 }
 migrate($n1, "SAVEPOINT s; $load; $swap; ROLLBACK TO s");
-migrate($n1, "$load; RESET ROLE; SELECT quorum.replicate('loaded'); $swap; DROP TABLE former CASCADE");
+migrate($n1, "$load; RESET ROLE; SELECT quorum.replicate('loaded'); $swap; $drop_former");
 all_show('TABLE rate', 2, 'the names can be exchanged after the new table is marked');
 migrate($n1, 'ALTER TABLE rate RENAME TO tariff; CREATE VIEW rate AS TABLE tariff');
-$n1->sql('DROP TABLE tariff CASCADE');
+$n1->sql('DELETE FROM tariff; DROP TABLE tariff CASCADE');
 
 # ---- copies as older releases took them over: other defaults, other names, and the leftover of a failed index
 
@@ -255,7 +285,7 @@ $cluster->switch_over($follower);
 is($follower->sql(q{INSERT INTO author (id) VALUES (3) RETURNING code > 2}), 't', 'the next leader continues its sequence');
 $cluster->assert_same_digest($_) foreach qw(author book parent legacy);
 
-migrate($follower, 'DROP TABLE IF EXISTS author, nothing, legacy CASCADE');
+migrate($follower, 'DELETE FROM book; DELETE FROM author; TRUNCATE legacy; DROP TABLE IF EXISTS author, nothing, legacy CASCADE');
 all_show(list(q{SELECT relname FROM pg_class WHERE relname IN ('author', 'book', 'legacy')}), 'book',
 	'DROP TABLE ... CASCADE drops several tables on all nodes');
 all_show(list(q{SELECT table_name FROM quorum.tables WHERE schema_name <> 'quorum'}), 'book parent', 'and unmarks them');

@@ -27,6 +27,15 @@ sub succeeds
 	return $result->{stderr};
 }
 
+# Evaluates the expression over the rows that the node has set aside from the table.
+sub saved
+{
+	my ($node, $table, $expression) = @_;
+	my $stale = q{SET quorum.read_consistency = 'local';};
+	my $oid = $node->sql("$stale SELECT '$table'::regclass::oid");
+	return $node->sql("$stale SELECT $expression FROM set_aside_$oid.$table");
+}
+
 # ---- equal copies
 everywhere(<<'SQL');
 CREATE ROLE clerk;
@@ -85,6 +94,11 @@ $n1->sql('ALTER TABLE price OWNER TO CURRENT_USER');
 like(succeeds($n1, q{SELECT quorum.replicate_tables('{price}', overwrite => true)}, 'overwrite accepts other rows'),
 	qr/\A(?!.*local rows on).*on node "n3" are replaced/s, 'and names no local rows, since the referenced row stays');
 $cluster->all_show('TABLE total', 60, 'the rows are replaced in place');
+is(join(' ', map { saved($_, 'price', 'sum(cents)') } $n2, $n3), '61 70', 'and each node has set its own aside');
+everywhere('CREATE TABLE part (id int PRIMARY KEY); INSERT INTO part VALUES (1)');
+$n1->sql(q{INSERT INTO part VALUES (2); SELECT quorum.replicate_tables('{part}', overwrite => true)});
+$cluster->all_show(q{SELECT count(*), to_regnamespace('set_aside_' || tableoid) FROM part GROUP BY tableoid}, '2|',
+	'no copy is kept of rows that the cluster has too');
 is($n2->sql('INSERT INTO price (cents) VALUES (0) RETURNING id > 9001'), 't', 'no node repeats a number that another has drawn');
 
 # ---- a copy that changes hands
@@ -268,6 +282,7 @@ like($n1->sql($problem), qr/"public\.other"/, 'a node that comes back with other
 is($n3->sql(q{SET quorum.read_consistency = 'local';
 	SELECT (SELECT sum(id) FROM same_ids), (SELECT sum(id) FROM forced_ids), (SELECT sum(id) FROM other_ids)}),
 	'3|1|8', 'it has accepted equal rows and an overwrite, and keeps the other rows');
+is(saved($n3, 'forced', 'sum(id)'), 8, 'the overwritten rows are set aside');
 $n3->sql(q{SET quorum.read_consistency = 'local'; CREATE ROLE guesser; DELETE FROM other});
 my $blocker = q{SELECT detail FROM quorum.problems WHERE node_name = 'n3' AND problem = 'local_object_blocks'};
 my $owner = q{SELECT tableowner = 'guesser' FROM pg_tables WHERE tablename = 'guessed'};
@@ -305,7 +320,7 @@ $n1->sql(q{SELECT quorum.remove_node('early')});
 $n4->sql(<<'SQL');
 CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
 CREATE TABLE flag (id int CONSTRAINT by_id PRIMARY KEY);
-INSERT INTO flag VALUES (1), (2);
+INSERT INTO flag VALUES (1), (2), (40);
 SQL
 $n4->sql(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s', overwrite => true)},
 	$n4->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator')), timeout => 120);
@@ -315,5 +330,6 @@ succeeds($n4, $_, "just after its join, a node can run $_")
 $cluster->all_show($migrated, 'b|3|1|2', 'a new node gets tables that refer to each other');
 is($n4->sql(q{SELECT conname FROM pg_constraint WHERE conrelid = 'flag'::regclass AND contype = 'p'}), 'flag_pkey',
 	'and the names of the constraints for its copy');
+is(saved($n4, 'flag', 'sum(id)'), 43, 'its own rows are set aside');
 
 done_testing();

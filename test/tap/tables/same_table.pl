@@ -113,7 +113,7 @@ $cluster->wait_applied;
 is($other->sql(q{SELECT seqtypid::regtype FROM pg_sequence WHERE seqrelid = 'ranged_id_seq'::regclass}), 'bigint',
 	'an unused sequence beyond the narrower type keeps its own');
 is($other->sqlstate('INSERT INTO ranged VALUES (DEFAULT), (DEFAULT)'), '', 'and is not exhausted');
-$origin->sql('DROP TABLE ticket, ranged CASCADE');
+$origin->sql('TRUNCATE ticket, ranged; DROP TABLE ticket, ranged CASCADE');
 
 # ---- the schema
 $origin->sql('CREATE SCHEMA shared AUTHORIZATION app; CREATE TABLE shared.flag (id int PRIMARY KEY); ALTER TABLE shared.flag OWNER TO app');
@@ -195,7 +195,7 @@ $new->sql($join, timeout => 120);
 is(differences(), '', 'the join leaves no difference');
 is_usable($new, 'joined');
 is($new->sqlstate('INSERT INTO feed VALUES (2)'), '23503', 'a local foreign key still references the table');
-my $saved = $new->sql(q{SELECT string_agg(oid::regclass::text, ' ') FROM pg_class WHERE relnamespace::regnamespace::text ^@ 'set_aside'});
-is($new->sql("SELECT old FROM $saved"), 'kept', 'only rows with a column that the cluster lacks are saved');
+my $saved = $new->sql(q{SELECT attrelid::regclass FROM pg_attribute WHERE attname = 'old' AND attrelid::regclass::text ^@ 'set_aside'});
+is($new->sql("SELECT old FROM $saved"), 'kept', 'the rows are saved with the column that the cluster lacks');
 
 done_testing();

@@ -104,6 +104,8 @@ $n1->refuses('an older local table is not overwritten', $overwrite, '0A000', qr/
 upgrade('ALTER TABLE person DROP site', $cluster->nodes);
 $n1->refuses('a new row may be another one on each node', $overwrite, '55000', qr/invoice references 1 row of public\.team/);
 upgrade('UPDATE team SET token = NULL WHERE price = 0', $cluster->nodes);
+my $tokens = q{SELECT sum(price), string_agg(token::text, ' ' ORDER BY id) FROM team};
+my $tokens_of_n2 = $n2->sql($tokens);
 my $resumption = WaitingSession->new($n1);
 $resumption->run("BEGIN; $local SET client_min_messages = error; $overwrite");
 $n2->refuses('a reader waits, so that it misses no later write', 'SET lock_timeout = 100; TABLE team', '55P03', qr/lock timeout/);
@@ -111,8 +113,9 @@ $resumption->run('COMMIT');
 $cluster->wait_applied;
 $cluster->all_show($states, 'country active, person active, region active, tag active, team active',
 	'the tables are shared under their present names, with those that they reference');
-my $tokens = q{SELECT sum(price), string_agg(token::text, ' ' ORDER BY id) FROM team};
 $cluster->all_show($tokens, $n1->sql($tokens), 'overwrite settles the random values of old rows');
+my $aside = $n2->sql(q{SELECT 'set_aside_' || 'team'::regclass::oid});
+is($n2->sql("SET search_path = $aside; $tokens"), $tokens_of_n2, 'after setting them aside');
 $cluster->all_show('SELECT count(*) FROM quorum.suspended_key', 0, 'nothing is left of the suspension');
 $_->sql('INSERT INTO team (price) VALUES (1)') foreach $cluster->nodes;
 $cluster->all_show('SELECT count(*), sum(price) FROM team', '7|1503', 'all nodes write again');

@@ -66,7 +66,7 @@ sub compact_log
 		$n1->sql('UPDATE ballast SET filler = repeat(md5(random()::text), 60000)', timeout => 60);
 		return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $index } $n1, $n2;
 	}, 180);
-	$n1->sql('DROP TABLE ballast CASCADE');
+	$n1->sql('TRUNCATE ballast; DROP TABLE ballast CASCADE');
 	$_->restart foreach $n1, $n2;    # they could still send the entries that they have in memory
 	return $cluster->wait_for_leader;
 }
@@ -120,6 +120,9 @@ n3_waits(qr/rows have changed/, 'without overwrite a node waits too');
 $n3->sql("$local UPDATE plan SET price = 7");
 $n3->refuses('other rows are not replaced unasked', $resume, '55000', qr/rows differ.*overwrite/s);
 n3_continues(1002, "overwrite on the late node takes the cluster's rows", $overwrite);
+my $aside = $n3->sql(q{SELECT oid::regclass FROM pg_class
+	WHERE relnamespace = ('set_aside_' || 'plan'::regclass::oid)::regnamespace ORDER BY pg_class.oid DESC LIMIT 1});
+is($n3->sql("SELECT DISTINCT price FROM $aside"), 7, 'and sets its own aside');
 
 # ---- by a resync
 my $rename = 'ALTER TABLE plan RENAME token TO secret; UPDATE plan SET price = price * 10';

@@ -91,7 +91,7 @@ $leader->sql("SELECT quorum.promote_nodes('" . $holder->name . "')");
 set_lease('auto');
 await_lease('t', 'the node holds a lease as a voter again');
 $_->close foreach $reader, $writer;
-$leader->sql('DROP TABLE t CASCADE');
+$leader->sql('TRUNCATE t; DROP TABLE t CASCADE');
 $leader->sql('SELECT quorum.replicate_database()');
 $cluster->wait_applied;
 await_lease('f', 'auto means off once the whole database is replicated');
