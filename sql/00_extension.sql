@@ -96,7 +96,7 @@ ALTER EXTENSION pg_quorum UPDATE;
 SELECT * FROM my_status;
 SELECT my_role();
 SELECT has_table_privilege('regress_monitor', 'quorum.log', 'SELECT');
-SELECT object FROM released_objects EXCEPT SELECT object FROM extension_objects;
+SELECT object FROM released_objects EXCEPT SELECT object FROM extension_objects ORDER BY 1;
 REVOKE ALL ON quorum.log FROM regress_monitor;
 DROP ROLE regress_monitor;
 DROP VIEW my_status;
@@ -160,7 +160,8 @@ FROM unnest('{1.2, 1.3, 1.4}'::text[]) AS version,
 		ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC;
 		REVOKE ALL ON ALL ROUTINES IN SCHEMA quorum FROM PUBLIC; REVOKE ALL ON ALL TABLES IN SCHEMA quorum FROM PUBLIC;', version) AS closed,
 	LATERAL (SELECT * FROM created_by(closed) WHERE property ~ 'acl$'
-			 EXCEPT SELECT * FROM created_by(closed || 'ALTER EXTENSION pg_quorum UPDATE')) AS changed;
+			 EXCEPT SELECT * FROM created_by(closed || 'ALTER EXTENSION pg_quorum UPDATE')) AS changed
+WHERE object !~ '(node_counters|_1_[12]|token_samples)\(';	-- dropped in 1.6
 
 -- a_new_variant_of_a_function_has_the_privileges_of_the_old_one_and_default_privileges_stay
 BEGIN;
@@ -170,8 +171,8 @@ REVOKE ALL ON FUNCTION quorum.node_status() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.node_status() TO regress_app;
 ALTER EXTENSION pg_quorum UPDATE;
 CREATE TABLE later ();
-SELECT has_function_privilege('public', 'quorum.node_status_1_2()', 'EXECUTE') AS public,
-	has_function_privilege('regress_app', 'quorum.node_status_1_2()', 'EXECUTE') AS app,
+SELECT has_function_privilege('public', 'quorum.node_status_1_5()', 'EXECUTE') AS public,
+	has_function_privilege('regress_app', 'quorum.node_status_1_5()', 'EXECUTE') AS app,
 	has_table_privilege('regress_app', 'later', 'SELECT') AS by_default;
 ROLLBACK;
 DROP ROLE regress_app;

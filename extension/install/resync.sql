@@ -136,11 +136,3 @@ REVOKE ALL ON FUNCTION quorum.log_state(bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.log_state(bigint) TO quorum_peer, quorum_admin;
 COMMENT ON FUNCTION quorum.log_state(bigint) IS
 	'internal: the log snapshot at an index, for an initial sync or resync';
-
-CREATE FUNCTION quorum.token_samples(OUT put_count bigint, OUT log_index bigint, OUT age_ms bigint)
-	RETURNS SETOF record
-	AS 'MODULE_PATHNAME', 'quorum_token_samples' LANGUAGE C VOLATILE;
-REVOKE ALL ON FUNCTION quorum.token_samples() FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum.token_samples() TO quorum_peer;
-COMMENT ON FUNCTION quorum.token_samples() IS
-	'internal: the ages of the idempotency keys on this node, for an initial sync or resync';

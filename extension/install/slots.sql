@@ -82,7 +82,7 @@ BEGIN
 
 	DELETE FROM quorum.node_slot
 	WHERE node_id = reporter OR lineage <> own_lineage
-		OR node_id NOT IN (SELECT m.node_id FROM quorum.node_members_1_2() AS m);
+		OR node_id NOT IN (SELECT m.node_id FROM quorum.node_members() AS m);
 	INSERT INTO quorum.node_slot
 		SELECT reporter, slot_name, own_lineage, kind, plugin, active, first_index, retained_bytes,
 			   problem, now()

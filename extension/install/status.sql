@@ -7,6 +7,16 @@
 
 /* ---- this node ---- */
 
+/* The first columns alone, for the health endpoint of quorumctl. */
+CREATE FUNCTION quorum.node_status(
+	OUT node_name text, OUT role text, OUT leader_name text, OUT ballot text, OUT has_quorum bool,
+	OUT voters int, OUT voters_reachable int, OUT quorum_size int, OUT chosen_index bigint,
+	OUT applied_index bigint, OUT last_error text)
+	AS 'MODULE_PATHNAME', 'quorum_node_status' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.node_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.node_status() TO PUBLIC;
+COMMENT ON FUNCTION quorum.node_status() IS 'internal: beneath the view quorum.status';
+
 CREATE FUNCTION quorum.node_status_1_5(
 	OUT node_name text, OUT role text, OUT leader_name text, OUT ballot text, OUT has_quorum bool,
 	OUT voters int, OUT voters_reachable int, OUT quorum_size int, OUT chosen_index bigint,

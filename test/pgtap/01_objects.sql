@@ -13,7 +13,7 @@ SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table
 	'suspended_table', 'suspended_key']);
 SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
 	'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'unreplicated_objects', 'subscriptions', 'locks', 'messages', 'settings', 'configuration']);
-SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'node_snapshot', 'node_token_memory', 'token_samples', 'instance_id', 'table_shape', 'table_definition',
+SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'node_snapshot', 'node_token_memory', 'instance_id', 'table_shape', 'table_definition',
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'rejoin_cluster', 'release_server', 'hold_definition', 'table_past', 'clone_request',
@@ -27,7 +27,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'check_setting', 'file_settings', 'set_server_setting', 'set_login_rule', 'check_config', 'request_config',
 	'wait_for', 'last_commit_index', 'outcome',
 	'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows',
-	'node_status', 'node_status_1_1', 'node_status_1_2', 'node_status_1_5', 'node_members', 'node_members_1_1', 'node_members_1_2', 'node_members_1_5', 'node_counters', 'node_counters_1_1', 'node_counters_1_2', 'node_counters_1_5', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',
+	'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'resync', 'notify', 'publication_tables', 'emit_message', 'xact_status',
 	'try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'reserve_names', 'release_names',
 	'use_name', 'use_services', 'may_use_name', 'place', 'place_age', 'next_key_version', 'keep_sessions', 'sweep_tokens', 'sweep_services',

@@ -25,25 +25,35 @@
 #include "base/util/hook_call.h"
 #include "base/util/internal_query.h"
 
-#define OUR_FUNCTIONS "FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace"
+/* Earlier releases gave a function's successor a suffix, as in node_status_1_5(). */
+#define WITH_OUR_FUNCTIONS \
+	"WITH f AS (SELECT oid, proname, proowner, proacl," \
+	"  regexp_replace(proname, '_[0-9]+_[0-9]+$', '') || '(' || proargtypes::text || ')' AS signature" \
+	"  FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace)"
 
 /*
- * A function such as node_status_1_2() takes the place of an older one beneath a view.  What an
- * administrator has granted or revoked on the newest of those must hold for it too.  The parameter
- * lists the functions from before the update.
+ * Before an update, which may drop them: the functions, and what an administrator has granted or
+ * revoked on the newest one of each signature.
  */
-static const char *const inherited_privileges_query =
-	"WITH f AS (SELECT oid, proname, proowner, regexp_replace(proname, '_[0-9]+_[0-9]+$', '') AS stem,"
-	"   coalesce(proacl, acldefault('f', proowner)) AS acl, oid = ANY ($1::oid[]) AS is_old " OUR_FUNCTIONS ")"
-	" SELECT string_agg(CASE WHEN now.grantee IS NULL THEN 'REVOKE ALL' ELSE 'GRANT EXECUTE' END"
-	"   || ' ON ROUTINE ' || n.oid::regprocedure || CASE WHEN now.grantee IS NULL THEN ' FROM ' ELSE ' TO ' END"
-	"   || coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'), ';')"
-	" FROM f n, LATERAL (SELECT * FROM f WHERE is_old AND stem = n.stem ORDER BY proname DESC LIMIT 1) o"
+static const char *const old_privileges_query =
+	WITH_OUR_FUNCTIONS " SELECT jsonb_build_object('functions', (SELECT jsonb_agg(oid::int8) FROM f),"
+	"   'changes', coalesce(jsonb_agg(jsonb_build_object('signature', signature, 'grantee', grantee,"
+	"     'is_granted', now.grantee IS NOT NULL)), '[]'))"
+	" FROM (SELECT DISTINCT ON (signature) * FROM f ORDER BY signature, proname DESC) o"
 	" LEFT JOIN pg_init_privs i ON i.classoid = 'pg_proc'::regclass AND i.objoid = o.oid,"
-	"   aclexplode(o.acl) now FULL JOIN aclexplode(coalesce(i.initprivs, acldefault('f', o.proowner))) initial"
-	"   USING (grantee)"
-	" WHERE NOT n.is_old AND n.proname <> n.stem AND (now.grantee IS NULL OR initial.grantee IS NULL)"
+	"   aclexplode(coalesce(proacl, acldefault('f', proowner))) now"
+	"   FULL JOIN aclexplode(coalesce(i.initprivs, acldefault('f', proowner))) initial USING (grantee)"
+	" WHERE (now.grantee IS NULL OR initial.grantee IS NULL)"
 	"   AND (grantee = 0 OR grantee IN (SELECT oid FROM pg_roles WHERE NOT rolsuper))";
+
+/* After it: the statements that make the same changes to the new functions of those signatures. */
+static const char *const inherited_privileges_query =
+	WITH_OUR_FUNCTIONS " SELECT string_agg(format(CASE WHEN is_granted THEN 'GRANT EXECUTE ON ROUTINE %s TO %s'"
+	"   ELSE 'REVOKE ALL ON ROUTINE %s FROM %s' END, oid::regprocedure,"
+	"   coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC')), ';')"
+	" FROM f JOIN jsonb_to_recordset($1::jsonb->'changes') AS c (signature text, grantee oid, is_granted bool)"
+	"   USING (signature)"
+	" WHERE NOT $1::jsonb->'functions' @> to_jsonb(oid::int8)";
 
 /* Returns the rows.  No other transaction sees them missing, and an error brings them back. */
 static List *
@@ -80,9 +90,9 @@ restore_default_privileges(const List *rows)
 
 /* After the script, so that pg_dump treats these privileges as the administrator's. */
 static void
-inherit_privileges(const char *old_functions)
+inherit_privileges(const char *old_privileges)
 {
-	char	   *statements = internal_query_value(inherited_privileges_query, TEXT_PARAMETER(old_functions));
+	char	   *statements = internal_query_value(inherited_privileges_query, TEXT_PARAMETER(old_privileges));
 	int			nest_level;
 
 	if (statements == NULL)
@@ -111,7 +121,7 @@ may_run_our_script(const Node *statement)
 void
 own_privileges_utility(UtilityCall *call)
 {
-	const char *old_functions = NULL;
+	const char *old_privileges = NULL;
 	List	   *defaults;
 
 	if (!may_run_our_script(call->statement->utilityStmt))
@@ -120,10 +130,10 @@ own_privileges_utility(UtilityCall *call)
 		return;
 	}
 	if (IsA(call->statement->utilityStmt, AlterExtensionStmt))
-		old_functions = internal_query_value("SELECT array_agg(oid) " OUR_FUNCTIONS, 0, NULL, NULL);
+		old_privileges = internal_query_value(old_privileges_query, 0, NULL, NULL);
 	defaults = remove_default_privileges();
 	utility_goes_on(call);
 	restore_default_privileges(defaults);
-	if (old_functions != NULL)
-		inherit_privileges(old_functions);
+	if (old_privileges != NULL)
+		inherit_privileges(old_privileges);
 }
