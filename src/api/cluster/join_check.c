@@ -286,15 +286,14 @@ check_table_with_rows(const char *schema_name, const char *table_name, bool is_a
 
 /* Returns NULL if the leader no longer has the table.  The lock keeps migrations out while the catalogs are read. */
 static IncomingTable *
-describe_there(PeerConnection *leader, bool has_migrations, const char *table_id)
+describe_there(PeerConnection *leader, const char *table_id)
 {
 	IncomingTable *table = palloc0(sizeof(IncomingTable));
 	PeerResult *answer;
 
 	(void) peer_query(leader, "BEGIN ISOLATION LEVEL READ COMMITTED", 0, NULL);
-	if (has_migrations)
-		(void) peer_query(leader, "SELECT quorum.hold_definition(relation) FROM quorum.replicated_table "
-						  "WHERE table_id = $1", 1, &table_id);
+	(void) peer_query(leader, "SELECT quorum.hold_definition(relation) FROM quorum.replicated_table "
+					  "WHERE table_id = $1", 1, &table_id);
 	answer = peer_query(leader, "SELECT schema_name, table_name, quorum.table_shape(relation), "
 						"quorum.table_definition(relation) FROM quorum.replicated_table WHERE table_id = $1",
 						1, &table_id);
@@ -320,7 +319,7 @@ history_there(PeerConnection *leader)
 static void
 refuse_if_migrated(PeerConnection *leader, const char *history)
 {
-	if (history != NULL && strcmp(history, history_there(leader)) != 0)
+	if (strcmp(history, history_there(leader)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("a replicated table was altered while this node was being checked"),
@@ -363,7 +362,7 @@ may_be_older_version(PeerConnection *leader, const IncomingTable *table, const c
 	return is_plain && strcmp(table->schema_name, "quorum") != 0 &&
 		defined_table_wrong_owner(relid, table->definition) == NULL &&
 		defined_table_may_lose_rows(relid, table->definition) &&
-		peer_extension_is_at_least(leader, "1.5") && peer_query(leader, changes_query, 1, &table_id)->row_count > 0;
+		peer_query(leader, changes_query, 1, &table_id)->row_count > 0;
 }
 
 /*
@@ -416,7 +415,7 @@ needs_replicated_schema(PeerConnection *leader, const char *table_id)
 				 "UNION ALL SELECT classid, objid FROM pg_catalog.pg_depend "
 				 "WHERE refclassid = class AND refobjid = object AND deptype IN ('a', 'i')) AS other) "
 				 "SELECT FROM needed WHERE class = 'pg_catalog.pg_namespace'::pg_catalog.regclass "
-				 "AND object IN %s", replicated_schemas_subquery(leader));
+				 "AND object IN %s", replicated_schemas_subquery);
 
 	return peer_query(leader, query, 1, &table_id)->row_count > 0;
 }
@@ -465,7 +464,7 @@ check_named_objects(PeerConnection *leader, const char *schema_name, const char 
 				 "WHERE o.schema NOT IN %s AND NOT EXISTS (SELECT FROM pg_catalog.pg_type AS t "
 				 "JOIN quorum.replicated_table AS r ON r.relation = t.typrelid "
 				 "WHERE o.class = t.tableoid AND o.id IN (t.oid, t.typarray)) ORDER BY 2",
-				 replicated_schemas_subquery(leader));
+				 replicated_schemas_subquery);
 	PeerResult *objects = peer_query(leader, query, 1, &table_id);
 
 	for (int i = 0; i < objects->row_count; i++)
@@ -531,8 +530,6 @@ index_after_changed_tables(PeerConnection *leader)
 {
 	PeerResult *answer;
 
-	if (!peer_extension_is_at_least(leader, "1.4"))
-		return 0;
 	answer = peer_query(leader, "SELECT greatest(applied_index, (SELECT max(log_index) FROM quorum.position_ring))"
 						" FROM quorum.position WHERE EXISTS (SELECT FROM quorum.table_ddl WHERE change_id <> 0"
 						" OR table_id NOT IN (SELECT table_id FROM quorum.replicated_table))", 0, NULL);
@@ -545,20 +542,17 @@ index_after_changed_tables(PeerConnection *leader)
  * the leader's tables.
  */
 static void
-check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows, RowsToKeep *rows)
+check_tables_of_cluster(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 {
+	const char *history = history_there(leader);
+
 	/* Use the last entry that took effect: only that shows a later copy to be recent enough. */
-	const char *position = has_schemas ?
-		"greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring))" : "p.applied_index";
-	const char *history = peer_extension_is_at_least(leader, "1.4") ? history_there(leader) : NULL;
-	PeerResult *tables = peer_query(leader,
-									psprintf("SELECT r.table_id, r.state = 'a', %s "
-											 "FROM quorum.replicated_table AS r, quorum.position AS p%s", position,
-											 has_schemas ?
-											 " WHERE r.schema_name = 'quorum' "
-											 "OR NOT EXISTS (SELECT FROM quorum.replicated_schema "
-											 "AS s WHERE s.schema_name IN (r.schema_name, ''))" : ""),
-									0, NULL);
+	PeerResult *tables =
+		peer_query(leader, "SELECT r.table_id, r.state = 'a',"
+				   " greatest(p.applied_index, (SELECT max(log_index) FROM quorum.position_ring))"
+				   " FROM quorum.replicated_table AS r, quorum.position AS p WHERE r.schema_name = 'quorum'"
+				   " OR NOT EXISTS (SELECT FROM quorum.replicated_schema AS s"
+				   " WHERE s.schema_name IN (r.schema_name, ''))", 0, NULL);
 	List	   *missing = NIL;
 	bool		has_former_copies = false;
 
@@ -569,7 +563,7 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 	{
 		const char *table_id = tables->rows[i][0];
 		bool		is_active = tables->rows[i][1][0] == 't';
-		IncomingTable *table = is_known_here(table_id) ? NULL : describe_there(leader, history != NULL, table_id);
+		IncomingTable *table = is_known_here(table_id) ? NULL : describe_there(leader, table_id);
 		bool		has_rows = false;
 		const char *reason;
 
@@ -580,8 +574,7 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 			reason = differs_reason(leader, table, table_id, &missing);
 		if (keep_rows && is_active && is_former_copy(table, table_id))
 			has_rows = has_former_copies = true;
-		else if (reason != NULL && keep_rows && is_active && history != NULL &&
-				 may_be_older_version(leader, table, table_id))
+		else if (reason != NULL && keep_rows && is_active && may_be_older_version(leader, table, table_id))
 		{
 			refuse_own_constraints(leader, table, table_id);
 
@@ -609,9 +602,6 @@ check_tables_of_cluster(PeerConnection *leader, bool has_schemas, bool keep_rows
 bool
 check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 {
-	bool		has_schemas =
-		peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0,
-				   NULL)->rows[0][0] != NULL;
 	bool		is_new = !database_has_remains();
 	bool		has_lineage;
 	bool		needs_copy = is_new;
@@ -622,18 +612,17 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 	has_lineage = !is_new && physical_copy_check_lineage(leader);
 	if (!is_new && !has_lineage)
 		check_common_tables(leader);
-	if (has_schemas && !is_new)
+	if (!is_new)
 		needs_copy = lacks_replicated_schema(leader, keep_rows) || physical_copy_position() == 0;
-	if (has_schemas)
-		check_packages(leader);
-	if (has_schemas && is_new && !keep_rows)
+	check_packages(leader);
+	if (is_new && !keep_rows)
 	{
 		check_schemas(leader);
 		check_large_objects(leader);
 	}
 	if (!RecoveryInProgress())	/* a standby cannot try to create tables */
-		check_tables_of_cluster(leader, has_schemas, keep_rows, rows);
-	if (has_schemas && needs_copy)
+		check_tables_of_cluster(leader, keep_rows, rows);
+	if (needs_copy)
 		begin_with_copy(leader, keep_rows, rows);
 	if (is_new && rows->index == 0)
 		rows->index = index_after_changed_tables(leader);
@@ -646,8 +635,7 @@ copy_takes_steps(PeerConnection *leader, const RowsToKeep *rows)
 {
 	PeerResult *schemas;
 
-	if (rows->index == 0 || replicated_tables_exist() ||
-		peer_query(leader, "SELECT pg_catalog.to_regclass('quorum.replicated_schema')", 0, NULL)->rows[0][0] == NULL)
+	if (rows->index == 0 || replicated_tables_exist())
 		return false;
 	schemas = peer_query(leader, "SELECT schema_name FROM quorum.replicated_schema", 0, NULL);
 	for (int i = 0; i < schemas->row_count; i++)
@@ -683,12 +671,6 @@ check_locks_for_copy(PeerConnection *leader, const RowsToKeep *rows)
 void
 check_before_witness(PeerConnection *leader)
 {
-	if (!peer_extension_is_at_least(leader, "1.1"))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the cluster does not support witnesses"),
-				 errdetail("The extension pg_quorum of the leader is older than this one."),
-				 errhint("Upgrade all nodes, and run ALTER EXTENSION pg_quorum UPDATE on each.")));
 	check_same_values(leader, "this node", false);
 	check_extension(leader);
 	refuse_remains();

@@ -3,7 +3,6 @@
  *	  Replicates the labels of enums that replicated tables use.  ALTER TYPE ... ADD VALUE and
  *	  RENAME VALUE go into the log, and take effect on all nodes at the same index.
  *
- * This needs log format 3; with older formats, labels are local to each node.
  *
  * Process: client backends write and the apply worker reads, inside a transaction.
  */

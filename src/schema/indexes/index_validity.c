@@ -31,7 +31,6 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
@@ -66,7 +65,7 @@ log_valid(const Watch *watch, const InvalidIndex *before, Oid index)
 	StringInfoData bytes;
 
 	writer_check();
-	gate_check_format(LOG_FORMAT_DDL_STEPS);
+	gate_check_started();
 	(void) replicated_schemas_lock(RowExclusiveLock);
 	maintenance_scope_end();	/* it is about to wait for apply */
 
@@ -209,8 +208,7 @@ validity_utility(UtilityCall *call)
 
 	if (!can_make_valid(call->statement->utilityStmt) || call->context == PROCESS_UTILITY_SUBCOMMAND ||
 		!IsTransactionState() || !in_quorum_database() ||
-		!(replicated_schemas_exist() || replicated_or_suspended_tables_exist()) ||
-		log_format_is_known_before(LOG_FORMAT_DDL_STEPS))
+		!(replicated_schemas_exist() || replicated_or_suspended_tables_exist()))
 	{
 		utility_goes_on(call);
 		return;

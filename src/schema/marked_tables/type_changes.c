@@ -33,7 +33,6 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -73,7 +72,7 @@ propose_label(Oid type, Oid relid, const AlterEnumStmt *statement)
 	char	   *name = format_type_be_qualified(type);
 	int			body = sizeof(uint8) + sizeof(uint64);	/* after the operation and the table ID */
 
-	gate_check_format(LOG_FORMAT_ENUM_LABELS);
+	gate_check_started();
 	initStringInfo(&bytes);
 	type_label_put(&bytes, type, statement);
 	table_history_store_label(bytes.data + body, bytes.len - body);
@@ -202,7 +201,7 @@ type_utility(UtilityCall *call)
 		lock_users_of_renamed_label((AlterEnumStmt *) node);
 	if (is_concerned)
 		refuse_other_names(node);
-	if (!is_concerned || !IsA(node, AlterEnumStmt) || log_format_is_known_before(LOG_FORMAT_ENUM_LABELS))
+	if (!is_concerned || !IsA(node, AlterEnumStmt))
 	{
 		utility_goes_on(call);
 		return;

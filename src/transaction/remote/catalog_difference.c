@@ -29,18 +29,13 @@ const char missing_packages_query[] =
 	"SELECT pg_catalog.string_agg(package, ', ') FROM pg_catalog.regexp_split_to_table($1, E'\\n') AS package"
 	" WHERE package NOT IN (SELECT name || ' ' || version FROM pg_catalog.pg_available_extension_versions UNION SELECT name FROM pg_catalog.pg_available_extensions)";
 
-const char *
-replicated_schemas_subquery(PeerConnection *peer)
-{
-	if (!peer_extension_is_at_least(peer, "1.1"))
-		return "(SELECT 0::pg_catalog.oid)";
-	return "(SELECT n.oid FROM pg_catalog.pg_namespace AS n, quorum.replicated_schema AS s"
-		" WHERE s.schema_name = n.nspname OR (s.schema_name = '' AND n.nspname !~ '^pg_'"
-		" AND n.nspname NOT IN ('quorum', 'information_schema')"
-		" AND n.oid NOT IN (SELECT objoid FROM pg_catalog.pg_seclabel"
-		" WHERE provider = '" LOCAL_OBJECT_PROVIDER "'"
-		" AND classoid = 'pg_catalog.pg_namespace'::pg_catalog.regclass)))";
-}
+const char replicated_schemas_subquery[] =
+	"(SELECT n.oid FROM pg_catalog.pg_namespace AS n, quorum.replicated_schema AS s"
+	" WHERE s.schema_name = n.nspname OR (s.schema_name = '' AND n.nspname !~ '^pg_'"
+	" AND n.nspname NOT IN ('quorum', 'information_schema')"
+	" AND n.oid NOT IN (SELECT objoid FROM pg_catalog.pg_seclabel"
+	" WHERE provider = '" LOCAL_OBJECT_PROVIDER "'"
+	" AND classoid = 'pg_catalog.pg_namespace'::pg_catalog.regclass)))";
 
 char *
 catalog_difference_there(PeerConnection *peer, const char *facts_query, const char *difference_query)

@@ -27,7 +27,7 @@ extern List *catalog_differences_of(const List *calls, const char *facts_query, 
  * A subquery for `peer` that yields the OIDs of its replicated schemas.  A joining node receives
  * their objects from the log or the initial sync, so what it has of them now does not matter.
  */
-extern const char *replicated_schemas_subquery(PeerConnection *peer);
+extern const char replicated_schemas_subquery[];
 
 /*
  * Lists, as text, the objects in schema $1 (any user schema if $1 is empty) that would conflict

@@ -206,7 +206,7 @@ different_key_collation_there(PeerConnection *peer)
 {
 	const char *query = psprintf("%s AND n.oid NOT IN %s",
 								 KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"),
-								 replicated_schemas_subquery(peer));
+								 replicated_schemas_subquery);
 	char	   *difference = catalog_difference_there(peer, query, difference_query);
 
 	return difference != NULL ? difference :

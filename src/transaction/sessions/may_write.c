@@ -119,9 +119,9 @@ gate_check_may_write(void)
 }
 
 void
-gate_check_format(int format)
+gate_check_started(void)
 {
-	if (log_format_in_force() == 0)
+	if (!node_has_started())
 		gate_check_may_write();
-	require_log_format(format, "does not replicate this statement");
+	require_started_node();
 }

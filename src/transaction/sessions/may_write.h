@@ -13,8 +13,8 @@
 /* Raises the error, which says why, unless this node may take writes now. */
 extern void gate_check_may_write(void);
 
-/* Before a change that needs this format is logged, if the statement may have begun while the format was unknown. */
-extern void gate_check_format(int format);
+/* Before a change is logged whose statement may have begun before this node had started its part. */
+extern void gate_check_started(void);
 
 /* Raises that error for a write that was refused. */
 pg_noreturn extern void gate_report_no_writes(void);
