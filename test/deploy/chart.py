@@ -173,6 +173,9 @@ def pods():
         check(f"the exporter cannot log in as the superuser at {host}",
               pod.containers["metrics"].execute("psql", "-wh", host, "-U", "postgres", "-c", "").returncode, 2)
     query(login, pod.address, f"ALTER ROLE quorum_monitor PASSWORD '{secret('db')['monitor-password']}'")
+    check("the exporter's password goes to its own server, and to no other name or address",
+          [pod.containers["metrics"].execute("psql", "-wh", host, "-U", "quorum_monitor", "-c", "").returncode
+           for host in ("127.0.0.1", pod.address)], [0, 2])
     found = metrics(pod)
     check("the exporter has the cluster's metrics", [found[name] for name in (
         "pg_exporter_last_scrape_error", "pg_quorum_status_is_leader", "pg_quorum_backup_failing")], ["0", "1", "0"])

@@ -172,16 +172,26 @@ spec:
         {{- if .Values.metrics.enabled }}
 
         # The exporter is open to the network, so it must not have the socket, which admits a superuser.
+        # Its /probe would send PGPASSWORD to any target, but a password file names the one host.
         - name: metrics
           {{- include "pg-quorum.container" . | nindent 10 }}
-          command: [prometheus-postgres-exporter, --extend.query-path=/usr/share/pg_quorum/queries.yaml]
+          command:
+            - sh
+            - -ec
+            - |
+              install -m 600 /dev/null "$PGPASSFILE"
+              printenv MONITOR_PASSWORD | sed 's/[\\:]/\\&/g; s/^/127.0.0.1:5432:*:quorum_monitor:/' >"$PGPASSFILE"
+              exec prometheus-postgres-exporter --extend.query-path=/usr/share/pg_quorum/queries.yaml
           env:
             - {name: DATA_SOURCE_NAME, value: host=127.0.0.1 user=quorum_monitor sslmode=disable}
-            - {name: PGPASSWORD, valueFrom: {{ include "pg-quorum.password" (list . "monitor-password") }}}
+            - {name: MONITOR_PASSWORD, valueFrom: {{ include "pg-quorum.password" (list . "monitor-password") }}}
+            - {name: PGPASSFILE, value: /run/exporter/pgpass}
             - {name: PGDATABASE, value: {{ quote .Values.database }}}
           ports:
             - {name: metrics, containerPort: 9187}
           resources: {{ toJson .Values.sidecarResources }}
+          volumeMounts:
+            - {name: exporter, mountPath: /run/exporter}
         {{- end }}
         {{- if $backup.enabled }}
 
@@ -204,6 +214,7 @@ spec:
         - {name: socket, emptyDir: {}}
         - {name: shm, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}
+        - {name: exporter, emptyDir: {medium: Memory}}
         - {name: init, configMap: {name: {{ $name }}-init}}
         {{- if .Values.tls.enabled }}
         - name: tls
