@@ -82,6 +82,7 @@
 #include "replica/subscriptions/subscriptions.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/schema_checker.h"
+#include "schema/common/ddl_secrets.h"
 #include "schema/extensions/applied_tables.h"
 #include "schema/marked_tables/restore_guard.h"
 #include "schema/relations/view_changes.h"
@@ -268,10 +269,13 @@ _PG_init(void)
 	if (plugin_wrapper_is_second_copy())
 		return;
 	if (!process_shared_preload_libraries_in_progress)
+	{
+		secrets_guard_without_preload();
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pg_quorum must be loaded at server start"),
 				 errhint("Add pg_quorum to shared_preload_libraries and restart the server.")));
+	}
 
 	restore_guard_init();		/* before the prefix of its setting is reserved */
 	config_define_settings();

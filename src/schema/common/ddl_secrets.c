@@ -17,6 +17,7 @@
 
 #include "access/xact.h"
 #include "nodes/parsenodes.h"
+#include "pgstat.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 
@@ -163,6 +164,29 @@ starts_constant(const char *text)
 		pg_strncasecmp(text, "E'", 2) == 0 || pg_strncasecmp(text, "U&'", 3) == 0;
 }
 
+/* The argument of that name, as in quorum.join(..., password => '...'). */
+static bool
+starts_argument(const char *text)
+{
+	text += strspn(text, " \t\r\n\f");
+	return strncmp(text, "=>", 2) == 0 || strncmp(text, ":=", 2) == 0;
+}
+
+/* Does it seem to call quorum.init() or quorum.join(), with or without quotes around the names? */
+static bool
+calls_set_up(const char *text)
+{
+	while ((text = after_keyword(text, "quorum")) != NULL)
+	{
+		const char *name = text + strspn(text, "\". ");
+
+		if ((pg_strncasecmp(name, "init", 4) == 0 || pg_strncasecmp(name, "join", 4) == 0) &&
+			name[4] != '_' && !isalnum((unsigned char) name[4]))
+			return true;
+	}
+	return false;
+}
+
 /*
  * This goes by keywords, not by the parse tree: the error may come from another statement of the
  * same query string, or from the COMMIT after a DO block that built the statement.
@@ -173,9 +197,10 @@ may_hold_secret(const char *text)
 	const char *rest = text;
 
 	while ((rest = after_keyword(rest, "password")) != NULL)
-		if (starts_constant(rest))
+		if (starts_constant(rest) || starts_argument(rest))
 			return true;
-	return after_keyword(after_keyword(after_keyword(text, "user"), "mapping"), "options") != NULL ||
+	return calls_set_up(text) ||
+		after_keyword(after_keyword(after_keyword(text, "user"), "mapping"), "options") != NULL ||
 		after_keyword(after_keyword(text, "subscription"), "connection") != NULL;
 }
 
@@ -188,9 +213,41 @@ secrets_word_message(ErrorData *error)
 	if (is_hidden && error->message_id != NULL && strncmp(error->message_id, "duration: ", strlen("duration: ")) == 0)
 		error->output_to_server = false;
 
+	/*
+	 * A mistyped call fails before the function can hide it.  The parser's message then quotes the
+	 * text at that position, which may be the password, so only the client gets it.
+	 */
+	if (error->cursorpos > 0 && calls_set_up(debug_query_string))
+	{
+		error->output_to_server = false;
+		pgstat_report_activity(STATE_RUNNING, "<failed call of quorum.init() or quorum.join()>");
+	}
+
 	/* A function may have got the secret as an argument, so a context also hides the statement. */
 	if (is_hidden || may_hold_secret(error->context))
 		error->hide_ctx = error->hide_stmt = true;
 	else if (!error->hide_stmt && may_hold_secret(debug_query_string))
 		error->hide_stmt = true;
+}
+
+static emit_log_hook_type others_message = NULL;
+
+static void
+message_hook(ErrorData *error)
+{
+	secrets_word_message(error);
+	if (others_message != NULL)
+		others_message(error);
+}
+
+void
+secrets_guard_without_preload(void)
+{
+	static bool is_installed = false;
+
+	if (is_installed)
+		return;
+	is_installed = true;
+	others_message = emit_log_hook;
+	emit_log_hook = message_hook;
 }

@@ -24,4 +24,10 @@ extern void ddl_guard_secrets(Node *statement, void (*action) (void *argument), 
  */
 extern void secrets_hide_statement(void);
 
+/*
+ * For a session that has tried to load the library, which the server has not preloaded.  Its next
+ * statement is likely quorum.init() or quorum.join().  The library stays mapped after that error.
+ */
+extern void secrets_guard_without_preload(void);
+
 #endif							/* QUORUM_DDL_SECRETS_H */

@@ -14,6 +14,7 @@
 #include "fmgr.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
@@ -140,6 +141,18 @@ may_be_given(const PQconninfoOption *option)
 	return false;
 }
 
+/*
+ * libpq looks the password up by "host", and sends it to "hostaddr".  So only a role that has the
+ * peers' password anyway may give both.
+ */
+static bool
+may_redirect_password(void)
+{
+	Oid			peer_role = get_role_oid("quorum_peer", true);
+
+	return superuser() || (OidIsValid(peer_role) && has_privs_of_role(GetUserId(), peer_role));
+}
+
 void
 check_conninfo(const char *conninfo, const char *parameter)
 {
@@ -147,6 +160,7 @@ check_conninfo(const char *conninfo, const char *parameter)
 	char	   *libpq_error = NULL;
 	PQconninfoOption *options = PQconninfoParse(conninfo, &libpq_error);
 	bool		has_host = false;
+	bool		has_address = false;
 	bool		has_password = false;
 
 	/* libpq quotes parts of the string in its message, so that is left out: it could be the password. */
@@ -160,9 +174,8 @@ check_conninfo(const char *conninfo, const char *parameter)
 	{
 		if (option->val == NULL || option->val[0] == '\0')
 			continue;
-		if (strcmp(option->keyword, "host") == 0 || strcmp(option->keyword, "hostaddr") == 0 ||
-			strcmp(option->keyword, "service") == 0)
-			has_host = true;
+		has_host |= strcmp(option->keyword, "host") == 0 || strcmp(option->keyword, "service") == 0;
+		has_address |= strcmp(option->keyword, "hostaddr") == 0;
 		if (strcmp(option->keyword, "password") == 0 || strcmp(option->keyword, "sslpassword") == 0)
 			has_password = true;
 		else if (!may_be_given(option))
@@ -179,7 +192,10 @@ check_conninfo(const char *conninfo, const char *parameter)
 	if (refused != NULL)
 		refuse_conninfo(parameter, strcmp(refused, "host") == 0 ? "The connection string specifies a Unix socket." : psprintf("The connection string sets \"%s\".", refused),
 						"Non-superusers can specify only host, hostaddr, port, dbname, user, and options that begin with ssl, except sslkeylogfile.");
-	if (!has_host)
+	if (has_host && has_address && !may_redirect_password())
+		refuse_conninfo(parameter, "The connection string sets both \"host\" and \"hostaddr\".",
+						"Give only one of them, or ask a superuser. The password for the host would be sent to the address.");
+	if (!has_host && !has_address)
 		refuse_conninfo(parameter, "The connection string does not specify a host.",
 						"Add host=... with the address at which the other nodes reach this server.");
 	if (strlen(conninfo) >= QUORUM_MAX_CONNINFO)

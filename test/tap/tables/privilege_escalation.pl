@@ -164,6 +164,7 @@ foreach my $case (
 	[ 'settings', "$conninfo options=''-c search_path=open''", $via, qr/The connection string sets "options"/ ],
 	[ 'a service file', "$conninfo service=other", $via, qr/The connection string sets "service"/ ],
 	[ 'an OpenSSL engine', "$conninfo sslmode=disable sslkey=none:key", $via, qr/names an OpenSSL engine/ ],
+	[ 'another address for a host', "$conninfo hostaddr=127.0.0.2", $via, qr/both "host" and "hostaddr"/ ],
 	[ 'a Unix socket', "$socket_of_outside$sockets", $via, qr/Unix socket/ ],
 	[ 'an abstract Unix socket', $conninfo, "$socket_of_outside\@$sockets", qr/Unix socket/ ])
 {
