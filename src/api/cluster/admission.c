@@ -50,7 +50,7 @@ find_predecessor(const NodeStatus *status, const char *node_name, const char *co
 	{
 		const MemberState *member = &status->members[i];
 		bool		same_name = strcmp(member->node_name, node_name) == 0;
-		bool		same_conninfo = strcmp(member->conninfo, conninfo) == 0;
+		bool		same_conninfo = strcmp(conninfo_for_display(member->conninfo), conninfo_for_display(conninfo)) == 0;
 
 		if (same_name && same_conninfo && member->node_id != status->leader_id)
 			return member->node_id;

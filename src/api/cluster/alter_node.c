@@ -27,6 +27,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "base/node/shmem.h"
+#include "base/util/conninfo.h"
 #include "base/util/wait.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/link_trial.h"
@@ -82,7 +83,8 @@ check_new_address(const NodeStatus *status, const MemberState *member, const cha
 	LinkTrial	trial;
 
 	for (int i = 0; i < status->member_count; i++)
-		if (status->members[i].node_id != member->node_id && strcmp(status->members[i].conninfo, conninfo) == 0)
+		if (status->members[i].node_id != member->node_id &&
+			strcmp(conninfo_for_display(status->members[i].conninfo), conninfo_for_display(conninfo)) == 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_DUPLICATE_OBJECT),
 					 errmsg("conninfo is already used by node \"%s\"", status->members[i].node_name),
