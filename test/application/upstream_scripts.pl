@@ -78,7 +78,7 @@ sub start_cluster
 	local $ENV{QUORUM_DATA_TEMPLATES} = templates_for($suite->{database});
 	my $suite_conf = $suite->{conf} =~ s/^(shared_preload_libraries = ')/$1pg_quorum, /mr;
 	my $number = ++$servers;
-	my $cluster = QuorumCluster->new(setup => 'tables', nodes => [ map { "c${number}n$_" } 1 .. 3 ], form => 0,
+	my $cluster = QuorumCluster->new(setup => 'tables', nodes => [ map { "c${number}n$_" } 1 .. 3 ], form => 0, by_hand => 1,
 		conf => "$CONF$QUORUM_CONF${suite_conf}quorum.database = '$suite->{database}'\n");
 	$_->{database} = $suite->{database} foreach $cluster->nodes;
 	$cluster->skip_final_comparison('the scripts change catalogs, and the nodes are compared after each one');

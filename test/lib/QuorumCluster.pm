@@ -69,8 +69,11 @@ The nodes are PostgreSQL::Test::Cluster objects of the subclass QuorumNode, so t
 C<test/run/check-tap> sets the environment that these need and runs the tests as somebody who may run a server.
 
 The test talks to the servers through Unix sockets, which neither a cut link nor a namespace touches. The servers talk to
-each other through TCP, as the role quorum_link, which is a member of quorum_peer, has REPLICATION, and nothing else; a joining node asks for
-its membership as quorum_operator, a member of quorum_admin and nothing else.
+each other through TCP, as the role quorum_link.
+
+Independent servers are set up with quorum.init() and quorum.join(), and each has a password file of its own.  Other
+clusters use create_cluster() and join_cluster(), and quorum_link is then a member of quorum_peer alone.  A joining node
+asks for its membership as quorum_operator, a member of quorum_admin and nothing else.
 
 Different from PostgreSQL::Test::Cluster: fsync is on, restart_after_crash is on (a crashed process is to be recovered from
 without a hand), and statements are not logged.  quorum.resync_after is 0, so that a node whose apply has stopped stays
@@ -196,6 +199,7 @@ sub start
 	BAIL_OUT('node "' . $self->name . '" is already running') if defined $self->{_pid};
 	FinalChecks::watch_log($self->logfile);
 	local %ENV = $self->_get_env(PGAPPNAME => undef);
+	local $ENV{PGPASSFILE} = $ENV{PGPASSFILE} // $self->basedir . '/.pgpass';
 	my @watched = $self->{power_loss} ? $self->{power_loss}->environment : ();
 	my $log_offset = -s $self->logfile || 0;
 	my @command = (
@@ -551,6 +555,7 @@ use Test::More;
 use Time::HiRes qw(time usleep);
 
 my @clusters;
+my $PASSWORD = 'secret';
 
 # QuorumCluster->new(%options)
 #  nodes => 3			how many, or a list of names
@@ -559,6 +564,7 @@ my @clusters;
 #  power_loss => 0		what the nodes write is watched, so that power_cut can lose what they have not synced
 #  install_path => ...	the server that they run, where it is not the one that is tested
 #  form => 1			create the cluster on the first and let the others join; 0: only start instances with the extension
+#  by_hand => 0		use create_cluster() and join_cluster() for independent servers too
 #  setup => ...			'server' or 'tables'; see default_setup()
 #  writes => ...		'any' or 'leader'; the default depends on the set-up
 #  database => ...		whether all of quorum.database is replicated; likewise
@@ -582,6 +588,7 @@ sub new
 		$self->{awaits_writer} = $options{writes} eq 'leader';
 	}
 	$self->{setup} = { %options{ 'writes', 'database' } };
+	$self->{by_hand} = grep { $options{$_} } qw(by_hand database extension install_path);
 	push @clusters, $self;
 	QuorumNode::adopt_orphans();
 
@@ -660,7 +667,7 @@ sub add_instance
 	return $node;
 }
 
-# create_cluster on the first node, join_cluster on the others, and all of them voters; then the options writes and database.
+# Creates the cluster on the first node, and joins the others as voters; then the options writes and database.
 sub form
 {
 	my ($self) = @_;
@@ -675,12 +682,18 @@ sub form
 	{
 		WholeServer::create_cluster($first, $first->name);
 	}
-	else
+	elsif ($self->{by_hand})
 	{
 		$first->sql("SELECT quorum.create_cluster($arguments)");
 	}
+	else
+	{
+		my $writes = $self->{setup}{writes} || 'any';
+		$first->sql("SELECT quorum.init($arguments, '$PASSWORD', writes => '$writes')", timeout => 120);
+		$self->{has_passwords} = 1;
+	}
 	$self->wait_for_leader(agreed_by => [$first]);
-	$self->join_node($_, $first) foreach @others;
+	$self->join_node($_, $first, more_follow => $_ != $others[-1]) foreach @others;
 	$self->wait_for_leader;
 	# A join returns when the joining node knows of it; the others hear of the last voter a moment later.
 	foreach my $node ($self->nodes)
@@ -693,13 +706,23 @@ sub form
 	return;
 }
 
+# Makes the node a voter.  quorum.join() leaves a second node a learner until a third has joined.
 sub join_node
 {
-	my ($self, $node, $via) = @_;
-	$node->sql(
-		"SELECT quorum.join_cluster('" . $node->name . "', '" . $node->peer_conninfo . "', via => '"
-		  . $via->peer_conninfo(user => 'quorum_operator') . "')",
-		timeout => 120);
+	my ($self, $node, $via, %params) = @_;
+	my $name = $node->name;
+	my $arguments = sprintf(q{'%s', '%s', via => '%s'}, $name, $node->peer_conninfo,
+		$via->peer_conninfo(user => 'quorum_operator'));
+	if ($self->{has_passwords})
+	{
+		$node->sql("SELECT quorum.join($arguments, password => '$PASSWORD')", timeout => 120);
+		$node->sql("SELECT quorum.promote_nodes('$name')", timeout => 120)
+		  if !$params{more_follow} && $node->status('voters') == 1;
+	}
+	else
+	{
+		$node->sql("SELECT quorum.join_cluster($arguments)", timeout => 120);
+	}
 	delete $node->{outside};
 	return;
 }

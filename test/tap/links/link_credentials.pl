@@ -20,7 +20,8 @@ sub store_password
 }
 
 store_password('old');
-my $cluster = QuorumCluster->new(nodes => 3, form => 0, conf => "log_connections = on\nquorum.election_timeout = 5s");
+my $cluster = QuorumCluster->new(nodes => 3, form => 0, by_hand => 1,
+	conf => "log_connections = on\nquorum.election_timeout = 5s");
 my ($n1, $n2, $n3) = $cluster->nodes;
 foreach my $node ($cluster->nodes)
 {

@@ -5,7 +5,7 @@ use lib 'test/lib';
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, by_hand => 1, conf => "quorum.election_timeout = '10s'\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 

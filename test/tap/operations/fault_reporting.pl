@@ -23,7 +23,7 @@ chmod(0600, $passfile);
 local $ENV{PGPASSFILE} = $passfile;
 
 my $cluster = QuorumCluster->new(
-	nodes => 3, namespaces => 1, form => 0,
+	nodes => 3, namespaces => 1, form => 0, by_hand => 1,
 	conf => "quorum.lock_grace_period = '60s'\nquorum.check_interval = 0\n");
 my ($first, $second, $third) = $cluster->nodes;
 

@@ -38,7 +38,7 @@ my $asked = $second->query($example =~ s/\d+/$index/r);
 is($asked->{sqlstate}, '55000', 'it wants to be told that the loss is accepted');
 like($asked->{stderr}, qr/public\.person: 2 rows inserted, 0 updated, 0 deleted.*accept_data_loss => true/s, 'and says what is lost');
 is($second->query("SELECT * FROM quorum.skip_entry($index - 1, true)")->{sqlstate}, '22023', 'another entry is not skipped');
-is($second->query("SET ROLE quorum_link; SELECT * FROM quorum.skip_entry($index, true)")->{sqlstate}, '42501', 'nor by anybody');
+is($second->query("SET ROLE quorum_peer; SELECT * FROM quorum.skip_entry($index, true)")->{sqlstate}, '42501', 'nor by anybody');
 my $skipped = $second->query("SELECT table_name, inserted_rows FROM quorum.skip_entry($index, accept_data_loss => true)", timeout => 120);
 is($skipped->{rows}, 'public.person|2', 'then a majority agrees to skip it') or diag($skipped->{stderr});
 

@@ -10,7 +10,7 @@ use Test::More;
 
 # n1 is an installation of the previous release. On n2 the extension is in another schema and
 # belongs to another superuser.
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, form => 0);
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, form => 0, by_hand => 1);
 my ($n1, $n2) = $cluster->nodes;
 $_->sql('CREATE ROLE installer SUPERUSER') foreach $n1, $n2;
 

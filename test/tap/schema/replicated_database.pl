@@ -11,7 +11,7 @@ use SameDatabase;
 use SmallDisk;
 use Test::More;
 
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, writes => 'leader');
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 3, writes => 'leader', by_hand => 1);
 my ($n1) = $cluster->nodes;
 QuorumCluster::wait_until('one writer', sub { join('', sort map { $_->sql('SELECT quorum.is_writer()') } $cluster->nodes) eq 'fft' });
 

@@ -47,7 +47,7 @@ $leader->sql('REVOKE EXECUTE ON FUNCTION quorum.keep_rows_local FROM stranger');
 
 # ---- requests of other nodes
 
-my $PEER = 'SET ROLE quorum_link;';
+my $PEER = 'SET ROLE quorum_peer;';
 my $COPY = "$PEER BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY;";
 Guards::check($leader,
 	[ 'a stream in a transaction', "$PEER BEGIN; " . stream(), '25001', qr/outside of a transaction block/ ],

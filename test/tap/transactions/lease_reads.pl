@@ -197,7 +197,7 @@ SKIP:
 	is($result->{sqlstate}, '22023', 'a lease that other nodes would not wait for is refused');
 	foreach my $node ($cluster->nodes)
 	{
-		$node->append_conf('postgresql.conf', 'quorum.read_lease = 0');
+		$node->sql('ALTER SYSTEM SET quorum.read_lease = 0');
 		$node->restart;
 		$cluster->wait_for_leader;
 	}
