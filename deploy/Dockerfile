@@ -12,7 +12,6 @@ WORKDIR /source
 
 # The library is compiled again only if these files change.
 COPY Makefile pg_quorum.control ./
-COPY quorumctl/machine_settings.def quorumctl/
 COPY src src
 RUN make -s -j"$(nproc)" pg_quorum.so PG_CONFIG="$(echo /usr/lib/postgresql/*/bin/pg_config)"
 COPY extension extension

@@ -70,3 +70,12 @@ $$;
 DROP FUNCTION quorum.node_counters(), quorum.node_counters_1_1(), quorum.node_counters_1_2(),
 	quorum.node_members_1_1(), quorum.node_members_1_2(), quorum.node_status_1_1(),
 	quorum.node_status_1_2(), quorum.token_samples();
+
+/* ---- voters ---- */
+
+CREATE FUNCTION quorum.wants_vote() RETURNS boolean
+	AS 'MODULE_PATHNAME', 'quorum_wants_vote' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.wants_vote() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.wants_vote() TO quorum_peer;
+COMMENT ON FUNCTION quorum.wants_vote() IS
+	'internal: whether this node has joined to become a voter once there are three nodes';

@@ -25,6 +25,13 @@ COMMENT ON FUNCTION quorum.join(text, text, text, text, bool, bool) IS
 	'joins this server to the cluster at via, whose nodes log in with this password; overwrite '
 	'replaces its rows in replicated tables with the cluster''s';
 
+CREATE FUNCTION quorum.wants_vote() RETURNS boolean
+	AS 'MODULE_PATHNAME', 'quorum_wants_vote' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.wants_vote() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.wants_vote() TO quorum_peer;
+COMMENT ON FUNCTION quorum.wants_vote() IS
+	'internal: whether this node has joined to become a voter once there are three nodes';
+
 /* ---- a new cluster ---- */
 
 CREATE FUNCTION quorum.create_cluster(node_name text, conninfo text) RETURNS void

@@ -239,9 +239,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         access.check_login(server, conninfo)
         report.step(f"create a cluster with node {arguments.name}")
         files.write(unfinished, "")
-        if is_independent and login.password is not None:
-            local.run("SET log_statement = none")
-            local.run("SELECT quorum.init(%s, %s, %s)", arguments.name, db.format_conninfo(conninfo), login.password)
+        if is_independent:  # the login is in place, so no statement need carry the password
+            local.run("SELECT quorum.init(%s, %s, NULL)", arguments.name, db.format_conninfo(conninfo))
         else:
             local.run("SELECT quorum.create_cluster(%s, %s, %s)", arguments.name,
                       db.format_conninfo(conninfo), writes)

@@ -3,7 +3,7 @@
   1. Its data: a base backup, an empty server (--logical), or the standby or backup that is there.
   2. Its configuration, and a start or restart.  A standby is promoted.  A physical copy gets its own
      system identifier, and its other databases become read-only.
-  3. quorum.join_cluster(), as a learner.
+  3. quorum.join_cluster(), or quorum.join() on an independent server, as a learner.
   4. Its links to the voters, and the vote; see links.py and voters.py.
 
 Steps 1 to 3 each have a file in join_steps/.

@@ -212,7 +212,7 @@ class Recovery:
             options.append("--witness")
         elif major != local.major_version:
             options.append("--logical")
-        if local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) == "off":
+        if with_name and not with_name[0]["is_voter"] and not (self.server.data / voters.WANTS_VOTE).exists():
             options.append("--learner")
         return options
 

@@ -22,6 +22,20 @@ OWN_SUBSCRIPTIONS = """
 
 
 class MembershipSteps(JoinState):
+    def _join_call(self, conninfo: db.Conninfo) -> tuple[str, str, str, str]:
+        """The statement that makes this server a learner, and its parameters."""
+        via = self.via
+
+        # Positional, because extension 1.5 has another name for overwrite.
+        options = "false, true" if self.arguments.overwrite else "false"
+        if self._is_independent:
+            # The login is in place, so no statement need carry the password.
+            call = f"join(%s, %s, %s, NULL, {options})"
+            via = {"sslmode": "prefer", **via}  # the member may lack the TLS that this server has
+        else:
+            call = f"{'join_as_witness' if self.arguments.witness else 'join_cluster'}(%s, %s, %s, {options})"
+        return f"SELECT quorum.{call}", self.name, db.format_conninfo(conninfo), db.format_conninfo(via)
+
     def _call_join(self) -> bool:
         """Returns False if the node is a member, but the outcome of the call is not known."""
         conninfo = self._own_conninfo()
@@ -30,13 +44,8 @@ class MembershipSteps(JoinState):
                 return False  # the call of an interrupted run has come first
             access.check_login(self.server, conninfo)
             self.report.step(f"join the cluster as {self.name}")
-            function = "join_as_witness" if self.arguments.witness else "join_cluster"
-            # Positional, because extension 1.5 has another name for overwrite.
-            options = "false, true" if self.arguments.overwrite else "false"
             try:
-                local.run_watched(lambda: clusters.show_progress(watcher, self.report),
-                                  f"SELECT quorum.{function}(%s, %s, %s, {options})",
-                                  self.name, db.format_conninfo(conninfo), db.format_conninfo(self.via))
+                local.run_watched(lambda: clusters.show_progress(watcher, self.report), *self._join_call(conninfo))
             except Failure as failure:
                 if self._is_independent:
                     failure.hint = failure.hint.replace("quorum.join_cluster(..., keep_rows => true)", "--overwrite")
@@ -125,14 +134,12 @@ class MembershipSteps(JoinState):
 
     def _set_wants_vote(self) -> None:
         """From now on, the join of another node may make this one a voter."""
-        wanted = "off" if self.arguments.learner else "on"
-        with self.server.connect(self.login.database) as local:
-            def has_it() -> None:
-                if local.value("SELECT current_setting(%s, true)", voters.WANTS_VOTE) != wanted:
-                    raise Failure("this server has not reloaded its configuration")
-
-            files.change_settings(self.server.auto_conf, {voters.WANTS_VOTE: wanted})
-            if self.arguments.logical and discovery.UNFINISHED not in self.overrides:  # run resets its own
-                files.change_settings(self.server.auto_conf, {discovery.UNFINISHED: None})
-            local.run("SELECT pg_reload_conf()")
-            clusters.retry(has_it)
+        if self.arguments.logical and discovery.UNFINISHED not in self.overrides:  # run resets its own
+            files.change_settings(self.server.auto_conf, {discovery.UNFINISHED: None})
+            with self.server.connect(self.login.database) as local:
+                access.reload(local)
+        path = self.server.data / voters.WANTS_VOTE
+        if self.arguments.learner:
+            path.unlink(missing_ok=True)
+        else:
+            files.write(path, "")

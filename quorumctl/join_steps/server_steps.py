@@ -5,7 +5,7 @@ from ..base import loopback
 from ..base.db import Row
 from ..base.errors import Refused
 from ..data import identifier, new_data, preflight, standby
-from ..membership import discovery, voters
+from ..membership import discovery
 from ..membership import cluster as clusters
 from ..node import independent, other_databases, server_settings, settings
 from .checks import Checks
@@ -20,7 +20,6 @@ class ServerSteps(Checks):
             wanted = settings.for_joiner(self.server, self.donor, self.node)
             wanted["synchronous_standby_names"] = ""
         wanted["quorum.database"] = self.login.database
-        wanted[voters.WANTS_VOTE] = "off"  # until the join has succeeded
         if self.arguments.logical and self._mark().get("is_new"):
             wanted[discovery.UNFINISHED] = discovery.CLONING  # or its superuser would have no password
         if not self.arguments.logical:

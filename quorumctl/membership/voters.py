@@ -17,7 +17,8 @@ from . import cluster as clusters
 from .cluster import Cluster, describe_problem, problems_of
 
 # Tells a learner that waits for a second one from a read replica, or from one whose join has failed.
-WANTS_VOTE = "quorumctl.wants_vote"
+# The server reads this file (src/base/node/identity.h).
+WANTS_VOTE = "pg_quorum/pgsql_tmp_journal/wants_vote"
 
 READY_TIMEOUT_SECONDS = 120
 
@@ -36,11 +37,12 @@ def synchronous_standbys(node: Connection) -> tuple[int, list[str]]:
 
 
 def waiting_learners(cluster: Cluster, members: list[Row], report: Report) -> list[str]:
-    """Those that quorumctl has joined to become voters, and that have their data."""
+    """Those that have joined to become voters, and that have their data."""
     def is_waiting(member: Row) -> bool:
         with cluster.connect(member) as node:
-            return (node.value("SELECT current_setting(%s, true)", WANTS_VOTE) == "on"
-                    and not clusters.is_joining(node))
+            wish = ("quorum.wants_vote()" if clusters.may_call(node, "quorum.wants_vote") else
+                    "current_setting('quorumctl.wants_vote', true) = 'on'")  # release 1.5
+            return bool(node.value(f"SELECT {wish}")) and not clusters.is_joining(node)
 
     names = []
     for member in members:

@@ -65,7 +65,11 @@ def check_server(server: Server, donor: Connection, database: str, report: Repor
 
 
 def wanted_settings(server: Server, donor: Connection, node: Address, report: Report) -> settings.Settings:
-    wanted = {**settings.for_node(server, donor.database, node), **settings.of_pg_quorum(donor)}
+    """What needs a restart.  quorum.join() copies the other settings, and likewise keeps the server's own."""
+    at_start = {name for name, in donor.run("SELECT name FROM pg_settings WHERE context = 'postmaster'")}
+    wanted = {name: value for name, value in settings.of_pg_quorum(donor).items()
+              if name in at_start and not server.setting(name)}
+    wanted.update(settings.for_node(server, donor.database, node))
     if donor.setting("quorum.cluster_slots") == "on":
         wanted["wal_level"] = "logical"
     if not server.is_running():  # an interrupted run has decided on the limits

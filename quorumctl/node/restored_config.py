@@ -19,7 +19,6 @@ from ..base.address import Address
 from ..base.errors import Failure, Refused, UsageError
 from ..base.report import Report
 from ..data import identifier, new_data, preflight
-from ..membership import voters
 from . import settings
 from .server import Server
 
@@ -119,7 +118,6 @@ def adapt(server: Server, arguments: argparse.Namespace, database: str, node: Ad
     wanted.update(_recorded_limits(server, wanted), **_socket_directories(server))
     wanted.update(port=str(node.port), synchronous_standby_names="", primary_conninfo="", primary_slot_name="",
                   recovery_min_apply_delay="0", archive_cleanup_command="")
-    wanted[voters.WANTS_VOTE] = "on"
     if "cluster_name" in map(files.name_in_line, _lines(server)):
         wanted["cluster_name"] = arguments.name  # join has written the name of the backup's node
     if arguments.staging:

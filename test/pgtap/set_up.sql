@@ -8,7 +8,7 @@ SELECT is(pg_get_function_arguments('quorum.join'::regproc),
 	'node_name text, conninfo text, via text, password text, as_voter boolean DEFAULT true, overwrite boolean DEFAULT false',
 	'the arguments of join()');
 
-SELECT throws_ok($$SELECT quorum.init('n9', 'host=127.0.0.1', password => NULL)$$, '22004', NULL, 'a null password');
+SELECT throws_ok($$SELECT quorum.init('n9', NULL, password => 'pw')$$, '22004', NULL, 'a null conninfo');
 SELECT throws_ok($$SELECT quorum.init('n9', 'host=127.0.0.1', password => '')$$, '22023', NULL, 'an empty password');
 SELECT throws_ok($$SELECT quorum.init('n9', 'host=127.0.0.1', password => E'a\nb')$$, '22023', NULL, 'a password of two lines');
 SELECT throws_ok($$SELECT quorum.init('N 9', 'host=127.0.0.1', 'pw')$$, '42602', NULL, 'an invalid name');

@@ -158,7 +158,7 @@ check_existing_role(Oid role, const char *name, const char *password)
 				 errmsg("role \"%s\" exists, but is not a member of quorum_peer", name),
 				 errhint("Run GRANT quorum_peer TO %s, or name another user in the connection string.",
 						 quote_identifier(name))));
-	if (secret != NULL && plain_crypt_verify(name, secret, password, &detail) != STATUS_OK)
+	if (secret != NULL && password != NULL && plain_crypt_verify(name, secret, password, &detail) != STATUS_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PASSWORD),
 				 errmsg("role \"%s\" exists, and has another password", name),
@@ -184,7 +184,13 @@ peer_role_set_up(const char *conninfo, const char *password)
 
 	if (OidIsValid(role))
 		check_existing_role(role, name, password);
-	store_password(password_file(conninfo), conninfo, password);
+	else if (password == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("the password must not be null, because role \"%s\" does not exist", name),
+				 errhint("Pass a password, or first create the role in quorum_peer and arrange its login.")));
+	if (password != NULL)
+		store_password(password_file(conninfo), conninfo, password);
 	if (OidIsValid(role) && database_has_remains())
 		return;					/* a copy of a member, whose roles may be replicated */
 

@@ -10,6 +10,7 @@
 /*
  * Creates the role that this server's conninfo names, gives it its privileges, and stores its
  * password.  None of that is rolled back.  An existing role must be a peer role with that password.
+ * Without a password, the role must exist, and be able to log in already.
  */
 extern void peer_role_set_up(const char *conninfo, const char *password);
 

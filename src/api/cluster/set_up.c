@@ -1,6 +1,6 @@
 /*
  * set_up.c
- *	  quorum.init() and quorum.join(): what quorumctl's commands of those names do, from SQL.
+ *	  quorum.init() and quorum.join(): the set-up of a server, which quorumctl calls for independent ones.
  *
  * They prepare the login and the settings, and then do what create_cluster() and join_cluster() do.
  * The preparations are not undone after a failure, and a repeated call finds them in place.
@@ -26,6 +26,7 @@
 #include "api/cluster/peer_role.h"
 #include "api/cluster/set_writes.h"
 #include "api/cluster/voters.h"
+#include "base/node/identity.h"
 #include "base/node/late_settings.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
@@ -35,19 +36,17 @@
 
 #define PEER_ROLE "quorum_link"
 
-/* Tells a learner that waits for a second one from a read replica; see quorumctl/membership/voters.py. */
-#define WANTS_VOTE "quorumctl.wants_vote"
-
 PG_FUNCTION_INFO_V1(quorum_init);
 PG_FUNCTION_INFO_V1(quorum_join);
+PG_FUNCTION_INFO_V1(quorum_wants_vote);
 
-#define TEXT_ARGUMENT(number) text_to_cstring(PG_GETARG_TEXT_PP(number))
+#define TEXT_ARGUMENT(number) (PG_ARGISNULL(number) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(number)))
 
 /* ---- common to both ---- */
 
 /* The statement's text may contain the password, so it is kept from the log and pg_stat_activity. */
 static Datum
-run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const char *name)
+run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const char *name, int password_number)
 {
 	secrets_hide_statement();
 	pgstat_report_activity(STATE_RUNNING, psprintf("SELECT %s(...)", name));
@@ -57,10 +56,10 @@ run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const c
 				 errmsg("must be superuser to call %s()", name),
 				 errhint("Members of quorum_admin can call quorum.create_cluster() and quorum.join_cluster().")));
 	for (int i = 0; i < PG_NARGS(); i++)
-		if (PG_ARGISNULL(i))
+		if (PG_ARGISNULL(i) && i != password_number)
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 errmsg("the arguments of %s() must not be null", name)));
+					 errmsg("only the password of %s() may be null", name)));
 	function(fcinfo);
 	PG_RETURN_VOID();
 }
@@ -68,7 +67,7 @@ run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const c
 static void
 check_call(const char *node_name, const char *password, const char *function)
 {
-	if (password[0] == '\0' || strpbrk(password, "\r\n") != NULL)
+	if (password != NULL && (password[0] == '\0' || strpbrk(password, "\r\n") != NULL))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the password must not be empty or contain a line break")));
@@ -120,7 +119,7 @@ init(FunctionCallInfo fcinfo)
 Datum
 quorum_init(PG_FUNCTION_ARGS)
 {
-	return run_hidden(init, fcinfo, "quorum.init");
+	return run_hidden(init, fcinfo, "quorum.init", 2);
 }
 
 /* ---- quorum.join() ---- */
@@ -156,8 +155,20 @@ wants_vote(const MemberState *learner)
 	char	   *why_not;
 	PeerConnection *peer = peer_connect(learner->conninfo, NULL, psprintf("node \"%s\"", learner->node_name), &why_not);
 
-	return peer != NULL &&
-		peer_query(peer, "SELECT WHERE pg_catalog.current_setting('" WANTS_VOTE "', true) = 'on'", 0, NULL)->row_count > 0;
+	if (peer == NULL)
+		return false;
+
+	/* Release 1.5 keeps the wish in a setting. */
+	if (peer_query(peer, "SELECT pg_catalog.to_regproc('quorum.wants_vote')", 0, NULL)->rows[0][0] == NULL)
+		return peer_query(peer, "SELECT WHERE pg_catalog.current_setting('quorumctl.wants_vote', true) = 'on'",
+						  0, NULL)->row_count > 0;
+	return peer_query(peer, "SELECT WHERE quorum.wants_vote()", 0, NULL)->row_count > 0;
+}
+
+Datum
+quorum_wants_vote(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(identity_wants_vote());
 }
 
 /* The number in synchronous_standby_names.  A plain list means one standby, which any majority replaces. */
@@ -212,7 +223,7 @@ join(FunctionCallInfo fcinfo)
 	check_call(node_name, password, "quorum.join()");
 
 	/* First, so that a mistyped password or address changes nothing here. */
-	member = connect_to_member(conninfo_with_default(via, "password", password));
+	member = connect_to_member(password != NULL ? conninfo_with_default(via, "password", password) : via);
 	choose_database();
 	peer_role_set_up(conninfo, password);
 	peer_role_allow(conninfo, via);
@@ -227,17 +238,16 @@ join(FunctionCallInfo fcinfo)
 	member = connect_to_leader(via);
 	join_check_links(member, node_name, conninfo, LINKS_WITH_PASSWORDS);
 
-	/* ALTER SYSTEM knows a custom setting only once this process has a value for it. */
-	SetConfigOption(WANTS_VOTE, "off", PGC_SUSET, PGC_S_FILE);
-	setting_store(WANTS_VOTE, PG_GETARG_BOOL(4) ? "on" : "off");
-	settings_reload();
 	if (PG_GETARG_BOOL(4))
+	{
+		identity_note_wants_vote();
 		become_voter(node_name, atoi(peer_query(member, standbys_query, 0, NULL)->rows[0][0]));
+	}
 	peer_close(member);
 }
 
 Datum
 quorum_join(PG_FUNCTION_ARGS)
 {
-	return run_hidden(join, fcinfo, "quorum.join");
+	return run_hidden(join, fcinfo, "quorum.join", 3);
 }

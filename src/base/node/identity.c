@@ -38,6 +38,7 @@
 
 #define IDENTITY_PATH QUORUM_DIRECTORY "/identity"
 #define JOIN_MARK_PATH "quorumctl.joining"	/* see quorumctl/data/staging.py */
+#define WANTS_VOTE_PATH QUORUM_DIRECTORY "/wants_vote"
 #define IDENTITY_TEMPORARY_PATH QUORUM_DIRECTORY "/identity.tmp"
 #define IDENTITY_FIRST_LINE "pg_quorum identity 1"
 #define IDENTITY_MAX_BYTES (1024 * 1024)
@@ -136,8 +137,21 @@ identity_write(const IdentityFile *identity)
 	initStringInfo(&buffer);
 	append_identity(&buffer, identity);
 	identity_make_directory();
+	(void) unlink(WANTS_VOTE_PATH);
 	file_replace(IDENTITY_PATH, IDENTITY_TEMPORARY_PATH, &buffer);
 	pfree(buffer.data);
+}
+
+bool
+identity_wants_vote(void)
+{
+	return access(WANTS_VOTE_PATH, F_OK) == 0;
+}
+
+void
+identity_note_wants_vote(void)
+{
+	file_replace(WANTS_VOTE_PATH, WANTS_VOTE_PATH ".tmp", makeStringInfo());
 }
 
 /* ---- reading ---- */

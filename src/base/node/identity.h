@@ -31,4 +31,11 @@ extern void identity_make_directory(void);	/* QUORUM_DIRECTORY, durably; it may 
 extern void identity_write(const IdentityFile *identity);	/* creates the directory */
 extern void identity_read(IdentityFile *identity);	/* ERRCODE_DATA_CORRUPTED if malformed */
 
+/*
+ * Tells a learner that waits for a second one from a read replica, or from one whose join has failed.
+ * A new identity begins without that wish.  quorumctl writes the file too (membership/voters.py).
+ */
+extern bool identity_wants_vote(void);
+extern void identity_note_wants_vote(void);
+
 #endif							/* QUORUM_IDENTITY_H */

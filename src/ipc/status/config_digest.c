@@ -28,7 +28,7 @@ const DigestItem digest_items[] = {
 	[DIGEST_LOGIN_RULES] = {"pg_hba.conf", PROBLEM_LOGIN_RULES_DIFFER},
 #define LIMIT(name) {name, PROBLEM_LIMIT_IS_LOWER},
 #define AFFECTS_RESULTS(name) {name, PROBLEM_SETTINGS_DIFFER},
-#include "../../../quorumctl/machine_settings.def"
+#include "ipc/status/machine_settings.def"
 };
 const int	digest_item_count = lengthof(digest_items);
 
@@ -36,19 +36,19 @@ StaticAssertDecl(lengthof(digest_items) <= DIGEST_MAX_ITEMS, "too many items for
 
 static const char *const per_node_patterns[] = {
 #define PER_NODE(pattern) pattern,
-#include "../../../quorumctl/machine_settings.def"
+#include "ipc/status/machine_settings.def"
 	NULL
 };
 
 static const char *const tuning_patterns[] = {
 #define TUNING(pattern) pattern,
-#include "../../../quorumctl/machine_settings.def"
+#include "ipc/status/machine_settings.def"
 	NULL
 };
 
 static const char *const overridable_patterns[] = {
 #define OVERRIDABLE(pattern) pattern,
-#include "../../../quorumctl/machine_settings.def"
+#include "ipc/status/machine_settings.def"
 	NULL
 };
 

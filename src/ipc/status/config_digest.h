@@ -2,7 +2,7 @@
  * config_digest.h
  *	  The part of a node's configuration that must agree with the leader's, as numbers for its report.
  *
- * All settings are compared, except those that belong to the machine (quorumctl/machine_settings.def).
+ * All settings are compared, except those that belong to the machine (machine_settings.def).
  * The items, which affect a node's rank as a successor, are always sent.  Of the other settings, only
  * the leader sends those that are set.  Values are sent as checksums, and as text only if every role
  * could SHOW them.

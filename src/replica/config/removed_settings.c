@@ -16,6 +16,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/node/config.h"
+#include "base/node/identity.h"
 #include "base/node/log_format.h"
 #include "base/util/file_bytes.h"
 #include "base/util/run_sql.h"
@@ -25,6 +26,7 @@
 #include "schema/databases/database_job.h"
 #include "transaction/sessions/writer.h"
 
+#define WANTS_VOTE "quorumctl.wants_vote"
 #define SLOT_TIMEOUT_MS 1000
 
 /* ALTER SYSTEM and quorumctl both begin a line with the name, and escape line breaks in the value. */
@@ -44,7 +46,11 @@ rewrite_file(void)
 
 		length = (int) strcspn(line, "\n");
 		length += line[length] == '\n';
-		if (setting_was_removed(name))
+
+		/* Release 1.5 kept a learner's wish to vote here.  A copy of its files has no identity. */
+		if (strncmp(line, WANTS_VOTE " = 'on'", strlen(WANTS_VOTE " = 'on'")) == 0 && identity_exists())
+			identity_note_wants_vote();
+		if (setting_was_removed(name) || strcmp(name, WANTS_VOTE) == 0)
 			ereport(LOG,
 					(errmsg("removing obsolete setting \"%s\" from \"%s\"", name, PG_AUTOCONF_FILENAME)));
 		else

@@ -51,6 +51,9 @@ $n1->sql(q{SELECT quorum.replicate('account')});
 is($n2->sql($LINES), 'quorum.foreign_key_actions quorum.independent', 'release 1.5 has written two of the settings');
 $n2->sql('ALTER SYSTEM SET quorum.defer_read_barrier = off');
 upgrade($n2);
+$n2->sql('ALTER EXTENSION pg_quorum UPDATE');
+is($n2->sql(q{SELECT quorum.wants_vote(), current_setting('quorumctl.wants_vote', true)}), 't|',
+	'the learner keeps its wish to vote, but not as a setting');
 
 # IPC::Run has remembered the programs of release 1.5.
 $n3->create_server;
@@ -74,12 +77,14 @@ Lifecycle::stop($_) foreach @nodes;
 @nodes = ($n1, $n2, $n3) = map { Machine->new($_) } qw(n1 n2 n3);
 with_release(sub {
 	Lifecycle::init($n1, [ $n2, $n3 ], '--all-databases', '--tls', $Machine::tls);
-	$_->run_or_die($Machine::tool, $_->join_through($n1), '--bindir', $released->installation) foreach $n2, $n3;
+	$n2->run_or_die($Machine::tool, $n2->join_through($n1), '--bindir', $released->installation);
 });
 $n1->sql("SELECT quorum.set_server_setting($_)")
   foreach q{'quorum.foreign_key_actions', 'on'}, q{'quorum.defer_read_barrier', NULL};
-wait_for($_, $LINES, 'quorum.foreign_key_actions') foreach @nodes;
-upgrade($_) foreach $n2, $n3;
+wait_for($_, $LINES, 'quorum.foreign_key_actions') foreach $n1, $n2;
+$n3->ctl_is([ $n3->join_through($n1) ], 0, qr/make n2 and n3 voters/, 'a new clone finds the waiting learner of release 1.5');
+is($n3->sql($LINES), '', 'and does not inherit the line');
+upgrade($n2);
 switch_to($n2);
 
 # Once a node has this change, it has looked at all stored settings.

@@ -40,7 +40,7 @@ configure($n2, "app.key = 'Secret'", "deadlock_timeout = '3s'", 'enable_seqscan 
 configure($n3, @shared, 'Deadlock_Timeout = 2000', 'jit = false', "quorum.commit_timeout = '60s'",
 	"shared_preload_libraries = 'auto_explain,pg_quorum'", 'enable_seqscan = true', 'temp_file_limit = -1',
 	'tcp_keepalives_idle = 77', 'work_mem = 9MB', 'log_lock_waits = on', "lc_messages = 'POSIX'",
-	'quorum.apply_workers = 1', "quorumctl.wants_vote = 'on'");
+	'quorum.apply_workers = 1', "quorumctl.declared_settings = 'port'");
 $n3->sql('ALTER DATABASE postgres SET deadlock_timeout = 5000; ALTER DATABASE postgres SET random_page_cost = 2');
 $_->restart foreach $cluster->nodes;
 $cluster->switch_over($n1);

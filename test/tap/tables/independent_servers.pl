@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 use lib 'test/lib';
+use Lifecycle;
 use Machine;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -26,6 +27,17 @@ foreach my $i (1 .. 3)
 }
 $n1->sql(q{ALTER SYSTEM SET shared_preload_libraries = 'auto_explain'});
 $n1->sql('ALTER SYSTEM RESET synchronous_standby_names');
+
+# Values that a second server takes over, that it has one of its own for, and that belong to the machine.
+sub configure_pair
+{
+	my ($first, $second) = @_;
+	append_to_file("$first->{data}/postgresql.conf",
+		"quorum.lock_grace_period = 3s\nquorum.commit_timeout = 1min\nquorum.copy_workers = 1\n");
+	append_to_file("$second->{data}/postgresql.conf", "quorum.commit_timeout = 2min\n");
+	return;
+}
+configure_pair($n1, $n2);
 
 # Also shows that both databases accept writes.
 sub own_state
@@ -68,6 +80,32 @@ $n2->ctl_is([ $n2->join_through($n1) ], 0, qr/n2 is a learner until/, 'a join ne
 is($_->sql('SHOW quorum.read_lease'), '500ms', 'independent servers get the longest lease') foreach $n1, $n2;
 is($n2->sql('SHOW shared_preload_libraries'), 'pg_quorum', "the member's other libraries are not taken over");
 is_refused($n1, \@init, qr/Add --no-adopt/, 'an adoption');
+
+{
+	my ($s1, $s2) = my @in_sql = map { Machine->new($_) } qw(s1 s2);
+	$_->create_server foreach @in_sql;
+	configure_pair(@in_sql);
+	foreach my $machine (@in_sql)
+	{
+		append_to_file("$machine->{data}/postgresql.conf", "shared_preload_libraries = pg_quorum\n");
+		append_to_file("$machine->{data}/pg_hba.conf", "host all,replication quorum_link 127.0.0.1/32 scram-sha-256\n");
+		Lifecycle::stop($machine);
+		$machine->start;
+		$machine->sql('CREATE EXTENSION pg_quorum');
+	}
+	like($s1->run($s1->psql(q{SELECT quorum.init('s1', 'host=127.0.0.1', NULL)}))->{err}, qr/role "quorum_link" does not exist/,
+		'a new peer role needs a password');
+	$s1->sql(q{SELECT quorum.init('s1', 'host=127.0.0.1', 'hush')});
+	$s2->sql("SELECT quorum.join('s2', 'host=127.0.0.1', 'host=127.0.0.1 port=$s1->{port}', 'hush')");
+
+	my $settings = q{SELECT name, setting, pending_restart FROM pg_settings WHERE name ^@ 'quorum.' ORDER BY name};
+	is($n1->sql($settings), $s1->sql($settings), 'quorumctl init and quorum.init() give equal settings');
+	is($n2->sql($settings), $s2->sql($settings), 'and so do quorumctl join and quorum.join()');
+	is(join(' ', map { $n2->sql("SHOW quorum.$_") } qw(lock_grace_period commit_timeout copy_workers)), '3s 2min 2',
+		"which take over the member's values, except their own and the machine's");
+	is(join(' ', map { $_->sql('SELECT quorum.wants_vote()') } $n2, $s2), 't t', 'both learners wait for a vote');
+	Lifecycle::stop($_) foreach @in_sql;
+}
 
 $n1->sql(q{INSERT INTO account VALUES (1)});
 $n1->sql(q{SELECT quorum.replicate('account')});
