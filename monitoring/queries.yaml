@@ -164,7 +164,8 @@ pg_quorum_cluster_slots:
 # From the server itself, so that it covers all slots of all databases, and needs neither a quorum nor a worker.
 pg_quorum_wal:
   query: |
-    SELECT (SELECT coalesce(max(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn), 0)
+    SELECT (SELECT coalesce(max(CASE WHEN pg_is_in_recovery() THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
+                                     ELSE pg_current_wal_lsn() END - restart_lsn), 0)
             FROM pg_replication_slots)::float8 AS retained_bytes,
            quorum.wal_free_bytes() AS free_bytes,
            pg_size_bytes(current_setting('max_slot_wal_keep_size')) AS limit_bytes

@@ -90,6 +90,7 @@
 #include "transaction/commit/xact_status.h"
 #include "transaction/reads/active_snapshot.h"
 #include "transaction/reads/foreign_key_checks.h"
+#include "transaction/reads/frozen_rows.h"
 #include "transaction/reads/plan_calls.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/held_peers.h"
@@ -370,6 +371,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 	repack_note_function(object_id);
 	subscriptions_note_function(object_id);
 	plugin_wrapper_note_function(object_id);
+	frozen_rows_note_function(object_id);
 	barrier_note_function(object_id);
 	large_objects_note_function(object_id); /* notes how far the barrier has got */
 }

@@ -2,7 +2,8 @@
 
 A physical copy has them too, as they were when it was made.  If they took writes, a client with the
 cluster's host list would use one or the other, depending on which nodes are up.  So a copy gets
-them read-only, which target_session_attrs=read-write respects.
+them read-only, which target_session_attrs=read-write respects.  By that setting the server knows
+that they are frozen, and refuses current reads.
 """
 
 import contextlib
@@ -107,7 +108,7 @@ def _set_read_only(server: Server, values: dict[int, Optional[str]]) -> None:
 
 
 def make_read_only(server: Server, replicated: str, undo: Undo, report: Report) -> None:
-    """quorum.replicate_instance() recognizes a copy by this setting."""
+    """The server recognizes a copy by this setting."""
     with server.connect("postgres") as local:
         found = names(server, local, replicated)
         if not found:

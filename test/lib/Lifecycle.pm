@@ -24,22 +24,34 @@ use QuorumCluster;
 use SteadyWrites;
 use Test::More;
 
-sub prepare
+my $LEDGER = 'CREATE TABLE ledger (id int PRIMARY KEY); GRANT ALL ON ledger TO shop';
+
+sub add_shop
 {
 	my ($first) = @_;
-	$first->create_server;
-	$first->sql($_) foreach 'CREATE ROLE shop LOGIN PASSWORD $$shop$$', 'CREATE DATABASE shop';
-	$first->sql('CREATE TABLE ledger (id int PRIMARY KEY); GRANT ALL ON ledger TO shop', $_) foreach qw(app shop);
+	$first->sql('CREATE DATABASE shop');
+	$first->sql($LEDGER, 'shop');
 	return;
 }
 
-# Prepares the first machine, unless it is running.
+sub prepare
+{
+	my ($first, %options) = @_;
+	$first->create_server;
+	$first->sql($_) foreach 'CREATE ROLE shop LOGIN PASSWORD $$shop$$', $LEDGER;
+	add_shop($first) unless $options{one_database};
+	return;
+}
+
+# Prepares the first machine, unless it is running.  Without --all-databases, shop can only come later.
 sub init
 {
 	my ($first, $others, @options) = @_;
-	prepare($first) unless $first->postmaster;
+	my $one_database = !grep { $_ eq '--all-databases' } @options;
+	prepare($first, one_database => $one_database) unless $first->postmaster;
 	$first->ctl_is([ 'init', $first->as_node, '-d', 'app', '--restart', '--peers', join(',', map { $_->address } @$others), @options ],
 		0, qr/is ready/, 'init on ' . $first->name);
+	add_shop($first) if $one_database;
 	$first->sql(q{SELECT quorum.set_login_rule('shop', 'host all shop 127.0.0.1/32 scram-sha-256')});
 	return;
 }

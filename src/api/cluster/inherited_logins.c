@@ -1,10 +1,10 @@
 /*
  * inherited_logins.c
- *	  Takes LOGIN from the local roles of a physical copy; see the header.
+ *	  Closes the local roles and databases of a physical copy; see the header.
  *
  * A logical copy creates such roles without LOGIN in the first place (schema/roles/local_roles.c).
  *
- * Locks: those of ALTER ROLE, in a background worker.
+ * Locks: those of ALTER ROLE and ALTER DATABASE, in a background worker.
  */
 #include "postgres.h"
 
@@ -17,6 +17,7 @@
 #include "api/cluster/membership.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/local_objects.h"
+#include "base/catalog/replicated_schemas.h"
 #include "base/node/identity.h"
 #include "base/util/conninfo.h"
 #include "base/util/internal_query.h"
@@ -79,19 +80,35 @@ list_logins(const char *conninfo)
 	return names;
 }
 
+/*
+ * The setting marks a frozen copy (transaction/reads/frozen_rows.h).  Programs connect to the databases
+ * of initdb in order to manage the server, so those stay as they are.
+ */
+static const char freeze_query[] =
+	"SELECT format('ALTER DATABASE %I SET default_transaction_read_only = on;', datname)"
+	" FROM pg_database WHERE datname NOT IN (current_database(), 'postgres', 'template0', 'template1')"
+	" AND datconnlimit <> -2 AND oid NOT IN (SELECT objoid FROM pg_shseclabel"
+	"  WHERE classoid = 'pg_database'::regclass AND provider = '" CLUSTER_LABEL_PROVIDER "')";
+
 void
 inherited_logins_disable(PeerConnection *leader, const char *node_name, const char *conninfo)
 {
-	List	   *names = is_copy_of_other_node(leader, node_name) ? list_logins(conninfo) : NIL;
+	List	   *names;
 	StringInfoData script;
 	const ErrorData *error;
 	ListCell   *cell;
 
-	if (names == NIL)
+	if (!is_copy_of_other_node(leader, node_name))
 		return;
+	names = list_logins(conninfo);
 	initStringInfo(&script);
 	foreach(cell, names)
 		appendStringInfo(&script, "ALTER ROLE %s NOLOGIN;", quote_identifier(lfirst(cell)));
+	if (database_is_replicated())
+		foreach(cell, internal_query_texts(freeze_query, 0, NULL, NULL))
+			appendStringInfoString(&script, lfirst(cell));
+	if (script.len == 0)
+		return;
 
 	/* A join goes on after its caller was canceled, so this cannot be part of the caller's transaction. */
 	error = database_job_run(&(DatabaseJob) {
@@ -103,7 +120,8 @@ inherited_logins_disable(PeerConnection *leader, const char *node_name, const ch
 	if (error != NULL)
 		ereport(ERROR,
 				(errcode(error->sqlerrcode),
-				 errmsg("could not disable the local roles of this copy's source: %s", error->message),
+				 errmsg("could not close the local roles and databases of this copy's source: %s",
+						error->message),
 				 errdetail("This server has not joined the cluster."),
 				 errhint("%s", error->hint != NULL ? error->hint : "Retry the call.")));
 	foreach(cell, names)

@@ -1,6 +1,7 @@
 /*
  * inherited_logins.h
- *	  Takes LOGIN from the local roles that a physical copy has inherited from another node.
+ *	  Takes LOGIN from the local roles that a physical copy has inherited from another node, and marks
+ *	  its local databases as frozen copies.
  *
  * Process: the client backend that joins or rejoins.
  */

@@ -4,6 +4,7 @@
  *	  The same goes for all replicated tables while the initial sync is unfinished (base/catalog/unfinished_copy.h),
  *	  and until an outdated extension has been updated (base/catalog/extension_version.h).
  *	  Stale suspended tables are a prefix of the log, so only linearizable reads of those are refused.
+ *	  The same hooks ask frozen_rows.h.
  *
  * Process: client backend, parallel workers, any other that runs queries; not the apply worker.  Whatever the read consistency:
  * local reads promise a prefix of the log, and rows that differ are none.  Maintenance goes through (VACUUM, REINDEX), and so do
@@ -39,6 +40,7 @@
 #include "base/util/run_sql.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/written_tables.h"
+#include "transaction/reads/frozen_rows.h"
 #include "transaction/reads/read_barrier.h"
 
 
@@ -106,7 +108,7 @@ refuse_if_quarantined(Oid relid)
  * quorum.repair('t') must go through.
  */
 static void
-check_tables(List *range_table)
+check_tables(List *range_table, void (*check) (Oid relid))
 {
 	ListCell   *cell;
 
@@ -115,7 +117,7 @@ check_tables(List *range_table)
 		RangeTblEntry *entry = lfirst_node(RangeTblEntry, cell);
 
 		if (entry->rtekind == RTE_RELATION)
-			refuse_if_quarantined(entry->relid);
+			check(entry->relid);
 	}
 }
 
@@ -123,7 +125,9 @@ pg_attribute_hot void
 quarantine_check_plan(const PlannedStmt *plan)
 {
 	if (plan->rtable != NIL && may_be_quarantined())
-		check_tables(plan->rtable);
+		check_tables(plan->rtable, refuse_if_quarantined);
+	if (plan->rtable != NIL && frozen_rows_may_exist())
+		check_tables(plan->rtable, frozen_rows_check);
 }
 
 pg_attribute_hot void
@@ -143,5 +147,8 @@ quarantine_utility(UtilityCall *call)
 	if (IsA(copy, CopyStmt) && copy->relation != NULL && may_be_quarantined())
 		foreach(cell, relation_with_partitions(RangeVarGetRelid(copy->relation, AccessShareLock, true)))
 			refuse_if_quarantined(lfirst_oid(cell));
+	if (IsA(copy, CopyStmt) && copy->relation != NULL && frozen_rows_may_exist())
+		foreach(cell, relation_with_partitions(RangeVarGetRelid(copy->relation, AccessShareLock, true)))
+			frozen_rows_check(lfirst_oid(cell));
 	utility_goes_on(call);
 }

@@ -26,6 +26,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
 #include "base/node/config.h"
@@ -148,13 +149,15 @@ make_lag(Oid type)
 	return (Expr *) cast;
 }
 
+/*
+ * A follower has no position in the leader's WAL, and a monitor that subtracted one in its own would
+ * invent a lag.  So the positions are NULL, except for pg_last_wal_receive_lsn() inside CASE.  Debezium
+ * and monitors of slots choose between that and pg_current_wal_lsn() to find the end of the server's own
+ * WAL, and monitors of the lag in seconds take a NULL there for no lag.
+ */
 static Expr *
-answer_of_standby(Oid function)
+answer_of_standby(Oid function, bool is_in_case)
 {
-	/* On a standby, monitors and slot consumers take its positions for the end of the server's WAL. */
-	Expr	   *end_of_wal = make_call(F_PG_CURRENT_WAL_LSN, PG_LSNOID, NIL);
-	Expr	   *bytes;
-
 	switch (function)
 	{
 		case F_PG_IS_IN_RECOVERY:
@@ -166,30 +169,23 @@ answer_of_standby(Oid function)
 		case F_PG_LAST_XACT_REPLAY_TIMESTAMP:
 			return make_call(F_TIMESTAMPTZ_MI_INTERVAL, TIMESTAMPTZOID,
 							 list_make2(make_call(F_NOW, TIMESTAMPTZOID, NIL), make_lag(INTERVALOID)));
-		case F_PG_LAST_WAL_REPLAY_LSN:
-
-			/*
-			 * Monitors look at the time only if the two positions differ.  So from a lag of one second,
-			 * this one is a byte short.  A position past the end could make a consumer skip a commit.
-			 */
-			bytes = make_call(F_FLOOR_NUMERIC, NUMERICOID, list_make1(make_lag(NUMERICOID)));
-			bytes = make_call(F_SIGN_NUMERIC, NUMERICOID, list_make1(bytes));
-			return make_call(F_PG_LSN_MII, PG_LSNOID, list_make2(end_of_wal, bytes));
 		default:
-			Assert(function == F_PG_LAST_WAL_RECEIVE_LSN);
-			return end_of_wal;
+			if (function == F_PG_LAST_WAL_RECEIVE_LSN && is_in_case)
+				return make_call(F_PG_CURRENT_WAL_LSN, PG_LSNOID, NIL);
+			Assert(get_func_rettype(function) == PG_LSNOID);
+			return (Expr *) makeNullConst(PG_LSNOID, -1, InvalidOid);
 	}
 }
 
 static Node *
-wrap_call(FuncExpr *call)
+wrap_call(FuncExpr *call, bool is_in_case)
 {
 	Expr	   *state = make_call(F_CURRENT_SETTING_TEXT, TEXTOID, list_make1(make_text(STATE_SETTING)));
 	CaseWhen   *when = makeNode(CaseWhen);
 	CaseExpr   *result = makeNode(CaseExpr);
 
 	when->expr = make_call(F_TEXTEQ, BOOLOID, list_make2(state, make_text("on")));
-	when->result = answer_of_standby(call->funcid);
+	when->result = answer_of_standby(call->funcid, is_in_case);
 	when->location = -1;
 	result->casetype = call->funcresulttype;
 	result->casecollid = call->funccollid;
@@ -218,16 +214,17 @@ contains_call(Node *node, void *context)
 	return is_call(node) || expression_tree_walker(node, contains_call, context);
 }
 
+/* outer_case is the CASE that contains the node, or NULL. */
 static Node *
-wrap_calls(Node *node, void *context)
+wrap_calls(Node *node, void *outer_case)
 {
 	if (node == NULL)
 		return NULL;
 	if (IsA(node, Query))
-		return (Node *) query_tree_mutator((Query *) node, wrap_calls, context, 0);
+		return (Node *) query_tree_mutator((Query *) node, wrap_calls, outer_case, 0);
 	if (is_call(node))
-		return wrap_call((FuncExpr *) node);
-	return expression_tree_mutator(node, wrap_calls, context);
+		return wrap_call((FuncExpr *) node, outer_case != NULL);
+	return expression_tree_mutator(node, wrap_calls, IsA(node, CaseExpr) ? node : outer_case);
 }
 
 pg_attribute_hot Query *

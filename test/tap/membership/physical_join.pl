@@ -132,7 +132,9 @@ $n1->sql('INSERT INTO t (v) VALUES (3)');
 like(joins_from_log($n2, $n1, 'a promoted standby')->{stderr}, qr/WARNING:.*synchronous_standby_names is set(?!.*WARNING)/s,
 	'with a warning about the setting that it inherited, and no other');
 cmp_ok(first_held($n2), '>', first_held($n1), 'it has received only the log that it lacked');
-QuorumCluster::wait_until('its unlogged table to be emptied', sub { $n2->sql('SELECT count(*) FROM cache') == 0 });
+QuorumCluster::wait_until('its unlogged table to be emptied', sub { $n2->sql(q{SELECT pg_relation_size('cache')}) == 0 });
+like($n2->query('SELECT lo_get(1)', dbname => 'other')->{stderr}, qr/25006: database "other" is a frozen copy/,
+	'its copy of a local database is marked as frozen');
 $n2->append_conf('postgresql.conf', q{synchronous_standby_names = ''});
 $n2->reload;
 

@@ -23,13 +23,15 @@ sub is_chosen
 }
 
 $n1->create_server;
-$n1->sql($_) foreach 'CREATE TABLE orders AS SELECT generate_series(1, 100) AS id', 'CREATE DATABASE wiki';
-$n1->sql('CREATE TABLE page (id int)', 'wiki');
+$n1->sql('CREATE TABLE orders AS SELECT generate_series(1, 100) AS id');
 $n3->create_standby($n1);
+$n1->ctl_is(init($n1, '--peers', $peers), 0, qr/n1 is ready/, 'init');
+$n1->sql('CREATE DATABASE wiki');
+$n1->sql('CREATE TABLE page (id int)', 'wiki');
 
 # ---- Other databases, and the system identifier
 $n1->ctl_is(init($n1, '--peers', $peers), 0, qr/do not fail over: wiki\. .*read-only.*RESET default_transaction_read_only/,
-	'init names the other databases');
+	'another init names the other databases');
 $_->ctl_is([ $_->join_through($n1) ], 0, qr/read-only and are never updated: wiki\. .*RESET default_transaction_read_only/,
 	'so does the join of ' . $_->name) foreach $n2, $n3;
 is(join(' ', map { is_chosen($_, 'wiki') } @machines), '1 0 0', 'the copies of a clone and of a standby are read-only');

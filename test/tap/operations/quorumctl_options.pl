@@ -31,7 +31,7 @@ sub rows { my ($machine) = @_; return $machine->sql('SELECT count(*) FROM t'); }
 	my ($database, $role) = (q{a, b'c\d;%s $(e) :#é}, q{x y'z\;%s `w` :+});
 	my $quoted_database = "dbname='" . ($database =~ s/(['\\])/\\$1/gr) . "'";
 	$n1->create_server;
-	$n1->sql(qq{CREATE DATABASE "$database"}, 'postgres');
+	$n1->sql(qq{ALTER DATABASE app RENAME TO "$database"}, 'postgres');
 	$_->{database} = $quoted_database foreach @machines;
 	$n1->sql('CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 

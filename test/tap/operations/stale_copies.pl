@@ -1,5 +1,6 @@
 # Tier: extra
-# quorum.replicate_instance() never replaces a database that is in use with the copy that a join has left.
+# The copy that a join has left of a local database refuses current reads, and quorum.replicate_instance()
+# never replaces a database that is in use with it.
 use strict;
 use warnings;
 use lib 'test/lib';
@@ -38,12 +39,13 @@ sub switch_to
 }
 
 $n1->create_server;
+$n1->ctl_is(init($n1), 0, qr/n1 is ready/, 'init for one database');
 foreach my $database (@databases)
 {
 	$n1->sql("CREATE DATABASE $database");
 	$n1->sql('CREATE TABLE page (id int)', $database);
 }
-$n1->ctl_is(init($n1), 0, qr/n1 is ready/, 'init for one database');
+$n1->sql(q{CREATE VIEW pages AS TABLE page; CREATE SEQUENCE numbers; SELECT lo_from_bytea(1, 'old')}, 'frozen');
 $_->ctl_is([ $_->join_through($n1) ], 0, qr/make the copies of frozen, moved, stopped, unmarked read-only/, 'a join') foreach $n2, $n3;
 
 # Release 1.2 left its copies writable.  One application has since moved to n2.
@@ -54,6 +56,22 @@ alter($n1, 'ALTER DATABASE stopped SET default_transaction_read_only = on');
 switch_to($n2);
 
 # ---- on the node with the stale copies ----
+
+sub in_frozen { my ($sql) = @_; return $n2->run($n2->psql($sql, 'frozen'))->{err}; }
+
+like(in_frozen($_), qr/database "frozen" is a frozen copy/, "the new leader refuses $_")
+  foreach 'TABLE page', 'TABLE pages', 'COPY page TO STDOUT', 'TABLE numbers', 'SELECT lo_get(1)',
+  'BEGIN READ WRITE; DELETE FROM page';
+like($n2->run($n2->psql('TABLE page', 'dbname=frozen options=-cdefault_transaction_read_only=off'))->{err},
+	qr/frozen copy/, 'whatever default the client has');
+is(in_frozen('SELECT count(*) FROM pg_class'), '', 'but it shows the catalogs');
+is($n2->sql(q{SET quorum.read_consistency = 'local'; SELECT count(*) FROM page}, 'frozen'), 0, 'and old rows on request');
+is(rows($n2, 'moved'), 10, 'a copy that was made writable is its own');
+is(rows($n1, 'stopped'), 10, 'a read-only original answers');
+$n3->kill9;
+$n3->start;
+like($n3->run($n3->psql('TABLE page', 'frozen'))->{err}, qr/frozen copy/, 'a copy is refused from the start of its server');
+QuorumCluster::wait_until('n3 to follow', sub { $n3->run($n3->psql('SELECT quorum.is_ready()'))->{out} eq "t\n" }, 180);
 
 my $init = $n2->ctl(@{ init($n2, '--all-databases') })->{err};
 my %hints = $init =~ /database "(\w+)" stays local.*?HINT: +([^\n]*)/gs;

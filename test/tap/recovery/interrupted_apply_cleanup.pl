@@ -65,7 +65,7 @@ is($follower->sql('SELECT last_error FROM quorum.status'), '', 'a node that appl
 
 # ---- A cancel is not the fault of the index whose function is running.
 
-$leader->sql(q{CREATE UNLOGGED TABLE slow (); CREATE TABLE keyed (id int PRIMARY KEY);
+$leader->sql(q{CREATE TABLE slow (); SELECT quorum.keep_rows_local('slow'); CREATE TABLE keyed (id int PRIMARY KEY);
 	CREATE FUNCTION key(id int) RETURNS int IMMUTABLE LANGUAGE plpgsql
 		AS 'BEGIN PERFORM pg_sleep(60) FROM public.slow WHERE id = 1;
 			IF id = 2 AND EXISTS (TABLE public.slow) THEN RAISE query_canceled; END IF; RETURN id; END';

@@ -201,8 +201,9 @@ my %drawn = map { $_ => in($_ => q{SELECT nextval('s')}) } qw(a b);
 in(a => q{BEGIN; SELECT setval('aborted', 500); ROLLBACK});
 in($_ => 'UPDATE t SET n = n + 1') foreach qw(b a);
 in($_ => 'INSERT INTO cache VALUES (1)') foreach qw(a b);
-$follower->sql('SET default_transaction_read_only = off; INSERT INTO cache VALUES (2)', dbname => 'a');
-$reader->query('BEGIN; TABLE cache');
+in(a => 'ALTER TABLE cache SET LOGGED; ALTER TABLE cache SET UNLOGGED');	# leaves a row on the follower
+$cluster->wait_applied;
+$reader->query('BEGIN; LOCK cache IN ACCESS SHARE MODE');
 my $bystander = client($follower, 'a');
 $bystander->value('SELECT 1');
 my $xid = in(a => 'SELECT pg_current_xact_id()');
@@ -217,7 +218,7 @@ is($bystander->query('BEGIN; INSERT INTO cache VALUES (3); UPDATE t SET n = 0; C
 cmp_ok(in($_ => q{SELECT nextval('s')}), '>', $drawn{$_}, "the sequence of $_ goes on") foreach qw(a b);
 cmp_ok(in(a => q{SELECT nextval('aborted')}), '>', 500, 'a commit in another database does not lose an aborted setval()');
 cmp_ok(in(a => 'SELECT pg_current_xact_id()'), '>', $xid, 'transaction IDs go on');
-is($old_leader->sql('SELECT count(*) FROM cache', dbname => 'a'), 0, 'the former leader shows no unlogged rows');
+is($old_leader->query('TABLE cache', dbname => 'a')->{sqlstate}, '25006', 'the former leader shows no unlogged rows');
 my $log_offset = -s $old_leader->logfile;
 $third->sql('INSERT INTO feed VALUES (3)', dbname => 'own');
 ok($old_leader->wait_for_log(qr/only the leader takes writes/, $log_offset), 'its subscription fails');

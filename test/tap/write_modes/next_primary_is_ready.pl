@@ -3,6 +3,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
+use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
 use TransactionIds qw(switch_to);
@@ -144,17 +145,21 @@ $first->sql(q{CREATE UNLOGGED TABLE login (token text PRIMARY KEY); INSERT INTO 
 	ALTER TABLE plain SET UNLOGGED; DELETE FROM plain;
 	SET quorum.ddl = 'local'; CREATE UNLOGGED TABLE own (id int); INSERT INTO own VALUES (1)});
 $cluster->wait_applied;
-$second->sql(q{SET default_transaction_read_only = off;
-	INSERT INTO login VALUES ('written on a replica'); INSERT INTO kept VALUES (2)});
+$second->sql(q{SET default_transaction_read_only = off; INSERT INTO kept VALUES (2)});
+like($second->query($_)->{stderr}, qr/25006: cannot use unlogged table "login" on a follower/, "a follower refuses $_")
+  foreach 'SELECT count(*) FROM login', 'COPY login TO STDOUT', 'DO $$BEGIN PERFORM FROM login; END$$',
+  q{SET quorum.read_consistency = 'local'; TABLE login}, q{BEGIN READ WRITE; INSERT INTO login VALUES ('new')};
+command_like([ 'pg_dump', '--data-only', '-t', 'login', '-t', 'kept', '-d', $second->connstr('postgres') . ' application_name=pg_dump' ],
+	qr/kept \(id\) FROM stdin;\n2\n.*login \(token\) FROM stdin;\n\\\./s, 'its dump lacks those rows, like that of a standby');
 like($first->query(q{BEGIN; TABLE login; PREPARE TRANSACTION 'later'})->{stderr}, qr/0A000: cannot PREPARE .* "login"/,
 	'no prepared transaction can keep a table from being emptied');
 
 my $rows = q{SELECT (SELECT count(*) FROM login), (SELECT count(*) FROM visit), (SELECT count(*) FROM plain), (SELECT sum(id) FROM kept)};
 $holder = WaitingSession->new($second);
-$holder->run('BEGIN; TABLE login');
+$holder->run('BEGIN; LOCK plain IN ACCESS SHARE MODE');
 switch_to($cluster, $second);
 is($second->sql($rows), '0|0|0|2', 'the new primary has only the rows that were declared local, in spite of a reader');
-QuorumCluster::wait_until('the former primary to empty its tables', sub { $first->query($rows)->{rows} eq '0|0|0|1' });
+QuorumCluster::wait_until('the former primary to empty its tables', sub { $first->sql(q{SELECT pg_relation_size('login') + pg_relation_size('visit')}) == 0 });
 is($first->sql('TABLE own'), 1, 'a local table keeps its rows');
 
 $second->sql(q{INSERT INTO login VALUES ('old')});

@@ -117,9 +117,12 @@ my $IN_RECOVERY = 'SELECT pg_is_in_recovery(), in_sql(), in_atomic(), in_plpgsql
 	is($leader->sql($in_worker), 'f|f|off', "but not in the leader's");
 	is($follower->sql("\\c postgres quorum_operator\n$in_worker"), 'f|f|off', 'nor for a member of quorum_admin');
 
-	is($follower->sql("SELECT pg_current_wal_lsn() - 1 <= pg_last_wal_replay_lsn(),
-			pg_current_wal_lsn() <= pg_last_wal_receive_lsn(), pg_is_wal_replay_paused(), pg_get_wal_replay_pause_state()"),
-		't|t|f|not paused', 'a follower shows the end of its own WAL; standby_lag.pl has the last byte');
+	is($follower->sql("SELECT pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
+			pg_is_wal_replay_paused(), pg_get_wal_replay_pause_state()"),
+		'||f|not paused', "a follower has no position in the leader's WAL");
+	is($follower->sql("SELECT pg_current_wal_lsn() <=
+			CASE pg_is_in_recovery() WHEN 't' THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END"),
+		't', "but gives the end of its own to Debezium's query");
 	is($leader->sql("SELECT pg_last_wal_receive_lsn() IS NULL"), 't', 'the leader receives none');
 	is($follower->sql("SET application_name = '$_'; SELECT pg_is_in_recovery()"), 'f', "$_ gets the true state")
 	  foreach 'pgBackRest [backup]', 'barman', 'quorumctl';

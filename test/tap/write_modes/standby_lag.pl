@@ -26,7 +26,8 @@ sub comes_true
 }
 
 is($leader->sql("SELECT pg_last_xact_replay_timestamp() IS NULL"), 't', 'the leader replays nothing');
-comes_true('pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn()', 'a current follower has replayed all that it has received');
+comes_true("$LAG = 0", 'a current follower has no lag');
+comes_true('num_nulls(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) = 2', "it has no position to compare with the leader's");
 
 my $holder = WaitingSession->new($follower);
 $holder->run('BEGIN READ WRITE; TABLE t; REINDEX TABLE t');
