@@ -114,19 +114,7 @@ compare_references(const Answer *answer)
 
 	decode_bytes(answer->columns[ANSWER_BUCKETS], &reader);
 	pfree(bucket_sums_get(&reader.data, TABLE_ROWS_MAX_BUCKETS));
-	if (reader.data.cursor < reader.data.len)
-		return referenced_rows_compare(&reader, answer->relid);
-
-	/* Release 1.4 only names the referencing tables, and checks nothing when it applies the marking. */
-	if (internal_query_value("SELECT 1 FROM pg_index WHERE indrelid = $1 AND indisunique AND NOT indisprimary",
-							 OID_PARAMETER(answer->relid)) != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" cannot accept table \"%s\"", answer->node->member->node_name, answer->table->table_name),
-				 errdetail("That node cannot check whether the rows of %s would reference other rows than before.",
-						   answer->columns[ANSWER_REFERENCING]),
-				 errhint("Upgrade that node to pg_quorum 1.5, or make the rows equal.")));
-	return (ReferenceChanges) {.changed = psprintf("That may concern %s.", answer->columns[ANSWER_REFERENCING])};
+	return referenced_rows_compare(&reader, answer->relid);
 }
 
 static List *

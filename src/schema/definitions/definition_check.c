@@ -14,7 +14,6 @@
 #include "catalog/objectaddress.h"
 #include "utils/memutils.h"
 
-#include "base/node/log_format.h"
 #include "schema/definitions/dangling.h"
 #include "schema/definitions/definition_check.h"
 #include "schema/definitions/used_names.h"
@@ -37,7 +36,7 @@ static bool has_sent_rows = false;	/* valid if something is noted */
 static void
 put_record(bool follows_script, List *names, List *lines)
 {
-	DefinitionRecord record = {follows_script, names, {PG_MAJORVERSION_NUM, definitions_for_peers(lines)}};
+	DefinitionRecord record = {follows_script, names, {PG_MAJORVERSION_NUM, lines}};
 	StringInfoData bytes;
 
 	/* One line may only say that details are included. */
@@ -71,7 +70,7 @@ definition_check_xact(XactEvent event)
 	dangling_check(objects, dropped);
 	used_names_check();
 	used_privileges_check();
-	if (objects == NIL || log_format_in_force() < LOG_FORMAT_DEFINITIONS)
+	if (objects == NIL)
 		return;
 	lines = definitions_changed(objects, kept_defaults, &names);
 
@@ -118,8 +117,6 @@ definition_check_put_schema(const char *schema_name)
 	List	   *names;
 	List	   *lines;
 
-	if (log_format_in_force() < LOG_FORMAT_DEFINITIONS)
-		return;
 	lines = definitions_of_schema(schema_name, &names);
 	put_record(true, names, lines);
 }
@@ -221,12 +218,6 @@ check_exact_copy(const NodeDefinitions *donor)
 void
 definition_check_copy(const NodeDefinitions *donor)
 {
-	if (donor == NULL || donor->lines == NIL)
-		return;
-
-	/* Without details in its script, a donor can only give what release 1.2 gave. */
-	if (definitions_have_details(donor))
+	if (donor->lines != NIL)
 		check_exact_copy(donor);
-	else
-		check(donor, definitions_of_schema("", NULL), true, "donor");
 }

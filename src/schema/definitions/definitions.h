@@ -9,7 +9,7 @@
  * An object that is described in full has the line DEFINITION_EXISTS, and no lines for properties
  * that are null or false.  definition_catalogs.c lists the properties.  Local objects are left out.
  *
- * Release 1.2 knows only some of the lines.  The others are called details, and have kinds of their own.
+ * Entries before log format 5 have only some of the lines.  The others are called details, and have kinds of their own.
  * A list that includes the details has a line for the object DEFINITION_DETAILS.
  *
  * Process: any with a database connection.  All lists of lines are sorted by object and property.
@@ -84,9 +84,6 @@ extern List *definitions_of_marked_access(Oid relid);
 
 /* This node's full description of the objects that another node's lines are about. */
 extern List *definitions_named(const List *names, const List *lines);
-
-/* The lines that all members understand. */
-extern List *definitions_for_peers(List *lines);
 
 extern void definitions_sort(List *lines);
 

@@ -32,23 +32,6 @@ static const char prune_query[] =
 	"  OR EXISTS (SELECT FROM quorum.table_ddl WHERE table_id = old.table_id AND place > old.place))"
 	" FOR UPDATE SKIP LOCKED)";
 
-bool
-table_history_exists(void)
-{
-	return OidIsValid(get_relname_relid("table_ddl", get_namespace_oid("quorum", true)));
-}
-
-/* Without the row of a statement, a later resync would run it a second time. */
-void
-table_history_require(void)
-{
-	if (!table_history_exists())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_NEEDS_UPDATE),
-				 errmsg("DDL on a replicated table needs version 1.4 of extension \"pg_quorum\""),
-				 errhint("Run ALTER EXTENSION pg_quorum UPDATE.")));
-}
-
 /* Runs a statement with one bigint parameter, and returns its bigint result; 0 if there is none. */
 static int64
 run_with_number(const char *sql, int64 number)
@@ -119,7 +102,6 @@ table_history_store(const DdlRecord *record, uint32 origin_node)
 	HistoryRow	row = {.change_id = record->change_id, .origin_node = origin_node, .statement = record->statement};
 	ListCell   *cell;
 
-	table_history_require();
 	initStringInfo(&row.record);
 	ddl_record_put(&row.record, record);
 	prepare_row(&row);
@@ -139,7 +121,7 @@ table_history_store_marking(uint64 table_id)
 	HistoryRow	row = {.table_id = table_id, .origin_node = table->origin_node, .statement = ""};
 	Oid			relid = table->relid;
 
-	if (!table_history_exists() || !relation_is_marked(relid) ||
+	if (!relation_is_marked(relid) ||
 		get_rel_namespace(relid) == get_namespace_oid("quorum", false))
 		return;
 	initStringInfo(&row.record);
@@ -154,8 +136,6 @@ table_history_store_operation(uint64 table_id, const StringInfoData *operation)
 {
 	HistoryRow	row = {.table_id = table_id, .statement = "", .log_format = LOG_FORMAT_SUSPENSION};
 
-	if (!table_history_exists())
-		return;
 	initStringInfo(&row.record);
 	appendBinaryStringInfo(&row.record, operation->data, operation->len);
 	prepare_row(&row);
@@ -168,7 +148,7 @@ table_history_store_label(const char *body, int length)
 {
 	HistoryRow	row = {.statement = ""};
 
-	if ((body[0] & LABEL_IS_RENAMED) == 0 || !table_history_exists())
+	if ((body[0] & LABEL_IS_RENAMED) == 0)
 		return;
 
 	/* No table has a negative ID.  Concurrent renames need different ones, because they can get the same place. */
@@ -186,8 +166,6 @@ table_history_replace(const List *rows)
 {
 	ListCell   *cell;
 
-	if (!table_history_exists())
-		return;
 	(void) sql_execute("DELETE FROM quorum.table_ddl", (SqlOptions) {.flags = QUERY_FLAGS});
 	foreach(cell, rows)
 		insert_row(lfirst(cell));

@@ -39,10 +39,6 @@ typedef struct HistoryRow
 	StringInfoData record;		/* a write set operation, followed by its CRC32C */
 } HistoryRow;
 
-/* False until this node's extension has been updated to 1.4.  The second function raises an error then. */
-extern bool table_history_exists(void);
-extern void table_history_require(void);
-
 extern void table_history_store(const DdlRecord *record, uint32 origin_node);
 
 /* After a table has become active.  Does nothing unless it is a marked table. */
