@@ -25,7 +25,6 @@
 #include "ipc/status/known_nodes.h"
 #include "log/entries/index_times.h"
 
-#define REPORTS_VERSION 5			/* first handshake version that understands reports */
 #define FEW_MEMBERS 5				/* larger clusters report less often, as traffic is quadratic */
 #define NEAR_US 500				/* a node is near if its round trip is shorter than this */
 
@@ -102,9 +101,9 @@ send_report(uint32 node_id)
 	Listener   *listener = find_listener(node_id);
 	size_t		length;
 
-	if (transport_peer_version(node_id) < REPORTS_VERSION)
+	if (transport_peer_version(node_id) == 0)
 	{
-		/* The link is down, which is shown anyway, or the peer is too old for reports. */
+		/* The link is down, which is shown anyway. */
 		*listener = (Listener) {.node_id = node_id};
 		return;
 	}

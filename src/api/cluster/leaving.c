@@ -355,8 +355,7 @@ static void
 empty_other_service_tables(void)
 {
 	for (int i = COORDINATION_TABLE_COUNT; i < SERVICE_TABLE_COUNT; i++)
-		if (OidIsValid(service_table_relid((ServiceTable) i)))
-			internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
+		internal_query_run(psprintf("DELETE FROM quorum.%s", service_table_names[i]));
 }
 
 /* Nobody else has them.  Locks end with their cluster.  Messages stay in their order; but places in its log say nothing in the next one, which begins at 1. */
@@ -416,13 +415,10 @@ leave(bool force, bool to_rejoin)
 	databases_leave_cluster();
 	forget_tables();
 	subscriptions_leave_cluster(departure);
-	if (OidIsValid(service_table_relid(SERVICE_LEASE)))
-	{
-		if (others_go_on)
-			empty_service_tables();
-		else
-			end_service_tables();
-	}
+	if (others_go_on)
+		empty_service_tables();
+	else
+		end_service_tables();
 	empty_other_service_tables();
 }
 

@@ -25,10 +25,9 @@ PG_FUNCTION_INFO_V1(quorum_node_token_memory);
 static bool
 find_oldest_age(Interval *age)
 {
-	char	   *index = NULL;
+	char	   *index = internal_query_value("SELECT log_index FROM quorum.transaction_token WHERE token <> 0"
+											 " ORDER BY log_index LIMIT 1", 0, NULL, NULL);
 
-	if (OidIsValid(token_rows_relid()))
-		index = internal_query_value("SELECT log_index FROM quorum.transaction_token WHERE token <> 0 ORDER BY log_index LIMIT 1", 0, NULL, NULL);
 	if (index == NULL)
 		return false;
 	memset(age, 0, sizeof(Interval));

@@ -18,12 +18,6 @@
 
 #define STARTS_KEPT 64
 
-static bool
-table_exists(void)
-{
-	return OidIsValid(get_relname_relid("lineage", get_namespace_oid("quorum", true)));
-}
-
 bool
 lineage_of_node(Lineage *lineage)
 {
@@ -44,12 +38,9 @@ lineage_of_node(Lineage *lineage)
 bool
 lineage_of_database(Lineage *lineage)
 {
-	SqlResult	row;
+	SqlResult	row = sql_execute("SELECT cluster_id, branch, node_id FROM quorum.lineage WHERE cluster_id IS NOT NULL",
+								  (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 
-	if (!table_exists())
-		return false;
-	row = sql_execute("SELECT cluster_id, branch, node_id FROM quorum.lineage WHERE cluster_id IS NOT NULL",
-					  (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 	if (row.row_count != 1)
 		return false;
 	lineage->cluster_id = strtoi64(sql_text(&row, 0, 0), NULL, 10);
@@ -76,13 +67,10 @@ lineage_record(void)
 	values = !lineage_of_node(&lineage) ? "NULL::bigint, NULL::bigint, NULL::bigint" :
 		psprintf("'" INT64_FORMAT "'::bigint, '" INT64_FORMAT "'::bigint, %u::bigint",
 				 lineage.cluster_id, lineage.branch, lineage.node_id);
-
-	/* The table comes with extension 1.2, whose script fills it. */
-	if (table_exists())
-		(void) sql_execute(psprintf("UPDATE quorum.lineage SET (cluster_id, branch, node_id) = (%s)"
-									" WHERE (cluster_id, branch, node_id) IS DISTINCT FROM (%s)",
-									values, values),
-						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	(void) sql_execute(psprintf("UPDATE quorum.lineage SET (cluster_id, branch, node_id) = (%s)"
+								" WHERE (cluster_id, branch, node_id) IS DISTINCT FROM (%s)",
+								values, values),
+					   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);
@@ -92,9 +80,8 @@ lineage_record(void)
 void
 lineage_note_start(void)
 {
-	if (table_exists())
-		(void) sql_execute(psprintf("UPDATE quorum.lineage SET start_ids = (gen_random_uuid() || start_ids)[:%d],"
-									" start_indexes = (" LINEAGE_LAST_INDEX " || start_indexes)[:%d]",
-									STARTS_KEPT, STARTS_KEPT),
-						   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
+	(void) sql_execute(psprintf("UPDATE quorum.lineage SET start_ids = (gen_random_uuid() || start_ids)[:%d],"
+								" start_indexes = (" LINEAGE_LAST_INDEX " || start_indexes)[:%d]",
+								STARTS_KEPT, STARTS_KEPT),
+					   (SqlOptions) {.flags = SQL_AS_SUPERUSER});
 }

@@ -39,22 +39,15 @@ run(const char *sql)
 }
 
 bool
-suspended_tables_are_supported(void)
-{
-	return OidIsValid(get_relname_relid("suspended_table", get_namespace_oid("quorum", true)));
-}
-
-bool
 suspended_tables_exist(void)
 {
-	return suspended_tables_are_supported() && run("SELECT 1 FROM quorum.suspended_table LIMIT 1") != NULL;
+	return run("SELECT 1 FROM quorum.suspended_table LIMIT 1") != NULL;
 }
 
 bool
 relation_is_suspended(Oid relid)
 {
-	return suspended_tables_are_supported() &&
-		run(psprintf("SELECT 1 FROM quorum.suspended_table WHERE relation = %u::oid", relid)) != NULL;
+	return run(psprintf("SELECT 1 FROM quorum.suspended_table WHERE relation = %u::oid", relid)) != NULL;
 }
 
 bool
@@ -66,15 +59,14 @@ suspended_table_has_id(uint64 table_id)
 List *
 suspended_tables_list(void)
 {
-	return suspended_tables_are_supported() ? internal_query_oids(SUSPENDED_RELIDS " GROUP BY 1 ORDER BY 1") : NIL;
+	return internal_query_oids(SUSPENDED_RELIDS " GROUP BY 1 ORDER BY 1");
 }
 
 char *
 suspended_tables_describe(void)
 {
-	return !suspended_tables_are_supported() ? NULL :
-		run("SELECT string_agg(format('%I.%I%s', schema_name, table_name, CASE WHEN is_stale THEN ' (stale)' END),"
-			" ', ' ORDER BY schema_name, table_name) FROM quorum.suspended_table");
+	return run("SELECT string_agg(format('%I.%I%s', schema_name, table_name, CASE WHEN is_stale THEN ' (stale)' END),"
+			   " ', ' ORDER BY schema_name, table_name) FROM quorum.suspended_table");
 }
 
 /* Our own statements are exempt: the comparison before a resumption alters the table, and rolls that back. */
@@ -154,8 +146,6 @@ suspended_tables_release_all(void)
 {
 	ListCell   *cell;
 
-	if (!suspended_tables_are_supported())
-		return;
 	foreach(cell, internal_query_oids("SELECT relation::oid FROM quorum.suspended_table ORDER BY 1"))
 		suspended_table_release(lfirst_oid(cell));
 }
@@ -165,7 +155,7 @@ suspended_tables_release_all(void)
 uint64
 suspended_tables_first_id(void)
 {
-	char	   *id = suspended_tables_are_supported() ? run("SELECT min(table_id) FROM quorum.suspended_table") : NULL;
+	char	   *id = run("SELECT min(table_id) FROM quorum.suspended_table");
 
 	return id != NULL ? (uint64) strtoi64(id, NULL, 10) : 0;
 }

@@ -27,9 +27,6 @@
 	"  AND c.relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = s.schema_name))" \
 	" WHERE c.oid NOT IN (SELECT relation FROM quorum.replicated_table)"
 
-/* False if this database has no extension, or an outdated one. */
-extern bool suspended_tables_are_supported(void);
-
 extern bool suspended_tables_exist(void);
 extern bool relation_is_suspended(Oid relid);
 extern bool suspended_table_has_id(uint64 table_id);	/* the one that it had while it was replicated */

@@ -61,6 +61,14 @@ parse_claim(const char *text, AcceptorClaim *claim)
 void
 handshake_read(FunctionCallInfo fcinfo, StreamHandshake *said)
 {
+	/* First, because release 1.0 ends with offers that lack the last arguments. */
+	if (!PG_ARGISNULL(0) && !PG_ARGISNULL(3) && PG_GETARG_INT32(0) < TRANSPORT_OLDEST_VERSION)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION),
+				 errmsg("node \"%s\" runs a release of pg_quorum before %s",
+						text_to_cstring(PG_GETARG_TEXT_PP(3)), PREVIOUS_RELEASE),
+				 errdetail("This node links only with release %s or later.", PREVIOUS_RELEASE),
+				 errhint("Stop that node, install the release that this node runs, and start it again.")));
 	for (int i = 0; i < 8; i++)
 	{
 		if (PG_ARGISNULL(i))
@@ -268,12 +276,6 @@ handshake_check(const StreamHandshake *said)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pg_quorum is not loaded"),
 				 errhint("Add pg_quorum to shared_preload_libraries and restart the server.")));
-	if (said->protocol_version < TRANSPORT_OLDEST_VERSION)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROTOCOL_VIOLATION),
-				 errmsg("node \"%s\" runs a release of pg_quorum before %s", said->from_node_name, PREVIOUS_RELEASE),
-				 errdetail("This node links only with release %s or later.", PREVIOUS_RELEASE),
-				 errhint("Stop that node, install the release that this node runs, and start it again.")));
 	if (said->protocol_version > TRANSPORT_NEWEST_VERSION)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),

@@ -5,9 +5,6 @@
  *
  * A problem's detail names settings and lines, never values: those can be secrets.
  *
- * The checksums in this file depend on a value's spelling, and must be those of release 1.5.
- * config_meaning.h adds those of its meaning.
- *
  * Process: the check worker.  Locks: ACCESS SHARE on system catalogs.
  */
 #include "postgres.h"
@@ -156,63 +153,12 @@ checksum_of_login_rules(const char *conninfos)
 	return checksum_of(sql_text(&rules, 0, 0));
 }
 
-/* Spellings that mean the same get the same checksum. */
-static uint32
-checksum_of_value(const char *name, const char *value)
-{
-	char	   *plain = palloc0(strlen(value) + 1);
-	int			length = 0;
-	bool		is_locale = strncmp(name, "lc_", 3) == 0;
-
-	for (const char *c = value; *c != '\0' && !(is_locale && *c == '.'); c++)
-		if (*c != ' ' && *c != '"')
-			plain[length++] = (char) pg_ascii_tolower((unsigned char) *c);
-	if (strcmp(name, "TimeZone") == 0)
-	{
-		if (strncmp(plain, "etc/", 4) == 0)
-			plain += 4;
-		if (strcmp(plain, "gmt") == 0)
-			return checksum_of("utc");
-	}
-	return checksum_of(plain);
-}
-
-static void
-set_for_a_moment(const char *name, const char *value)
-{
-	(void) set_config_option(name, value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, DEBUG2,
-							 false);
-}
-
-/*
- * This worker overrides many settings, and its role and database may too.  So the server's value is
- * rebuilt from the default and the files, which also gives it the server's own spelling and unit.
- */
-static uint32
-checksum_of_setting(const char *name, const SqlResult *sources)
-{
-	int			level = NewGUCNestLevel();
-	const char *value;
-	uint32		checksum;
-
-	for (uint64 i = 0; i < sources->row_count; i++)
-		if (pg_strcasecmp(sql_text(sources, i, 0), name) == 0 && sql_text(sources, i, 1) != NULL)
-			set_for_a_moment(name, sql_text(sources, i, 1));
-	value = GetConfigOption(name, false, false);
-	checksum = checksum_of_value(name, value != NULL ? value : "");
-	AtEOXact_GUC(true, level);
-	return checksum;
-}
-
 static void
 read_files(void)
 {
 	SqlResult	rules = query("SELECT coalesce(jsonb_agg(to_jsonb(r) - 'options'), '[]')"
 							  " FROM pg_hba_file_rules r");
 	char	   *old_rules = login_rules;
-	SqlResult	sources = query("SELECT name, boot_val, 0 FROM pg_settings UNION ALL"
-								" SELECT name, setting, seqno FROM pg_file_settings"
-								" WHERE name IS NOT NULL ORDER BY 3");
 
 	login_rules = MemoryContextStrdup(TopMemoryContext, sql_text(&rules, 0, 0));
 	if (old_rules != NULL)
@@ -224,8 +170,8 @@ read_files(void)
 		if (item->kind == PROBLEM_LIMIT_IS_LOWER)
 			digest.values[i] = (uint32) pg_strtoint32(GetConfigOption(item->name, false, false)) /
 				config_digest_limit_unit(item->name);
-		else if (item->kind == PROBLEM_SETTINGS_DIFFER)
-			digest.values[i] = checksum_of_setting(item->name, &sources);
+		else if (strcmp(item->name, "TimeZone") == 0)
+			digest.values[i] = time_zone_checksum();
 	}
 	settings_digest_fill(&digest.meaning);
 	digest.count = digest.meaning.count = digest_item_count;

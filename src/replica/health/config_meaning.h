@@ -14,6 +14,9 @@
 /* Reads the files, so call it only just after a reload.  See settings_digest.c. */
 extern void settings_digest_fill(ConfigMeaning *meaning);
 
+/* Of the name of the server's time zone, as release 1.5 computes it. */
+extern uint32 time_zone_checksum(void);
+
 /*
  * Takes the rows of pg_hba_file_rules as JSON, and the members' connection strings.  Returns false if
  * the rules are too many to be analyzed.  See rules_digest.c.

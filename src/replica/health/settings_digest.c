@@ -95,3 +95,17 @@ settings_digest_fill(ConfigMeaning *meaning)
 	foreach(cell, others)
 		(void) add_setting(meaning, ((ConfigItem *) lfirst(cell))->name, ((ConfigItem *) lfirst(cell))->value, true);
 }
+
+uint32
+time_zone_checksum(void)
+{
+	const ConfigItem *item = config_item_find(settings_in_effect(), "TimeZone");
+	const char *value = item != NULL && item->value != NULL ? item->value : setting_default("TimeZone");
+	const char *name = asc_tolower(value, strlen(value));
+
+	if (strncmp(name, "etc/", 4) == 0)
+		name += 4;
+	if (strcmp(name, "gmt") == 0)
+		name = "utc";
+	return crc_of((const uint8 *) name, strlen(name));
+}

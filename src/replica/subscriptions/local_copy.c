@@ -463,18 +463,14 @@ keep_as_own(const char *id, Departure departure)
 void
 subscriptions_stop(void)
 {
-	if (registry_is_installed())
-		remove_unwanted(false);
+	remove_unwanted(false);
 }
 
 void
 subscriptions_leave_cluster(Departure departure)
 {
-	SqlResult	ids;
+	SqlResult	ids = registry_query("SELECT id FROM quorum.subscription");
 
-	if (!registry_is_installed())
-		return;
-	ids = registry_query("SELECT id FROM quorum.subscription");
 	for (uint64 i = 0; i < ids.row_count && departure != DEPARTURE_OTHERS_GO_ON; i++)
 		keep_as_own(sql_text(&ids, i, 0), departure);
 	(void) registry_query("DELETE FROM quorum.subscription_progress");

@@ -191,8 +191,7 @@ registry_is_replicated(void)
 bool
 registry_can_adopt(void)
 {
-	return current_term() > 0 && node_has_started() &&
-		in_home_database() && registry_is_installed() && replicated_data_exists();
+	return current_term() > 0 && node_has_started() && in_home_database() && replicated_data_exists();
 }
 
 void

@@ -82,7 +82,7 @@ token_promise_check(void)
 	if (quorum_token[0] == '\0')
 		return;
 	require_home_database("quorum.token");
-	if (node_has_started() && OidIsValid(service_table_relid(SERVICE_TOKEN)))
+	if (node_has_started())
 		token_promise_on_use();
 	check_first_attempt();
 	look_up();

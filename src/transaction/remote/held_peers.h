@@ -33,7 +33,7 @@ extern void held_peers_open(const List *calls, bool dials_unknown);
 /*
  * Runs a query on all members that held_peers_open() has reached, at once and without a time limit.
  * There is no answer if the connection is lost, or if the member's database lacks a function: the
- * extension is too old, or the node is still creating or copying the database.  Other errors are raised.
+ * node is still creating or copying the database.  Other errors are raised.
  */
 extern void held_peers_ask(const List *calls, const char *sql, int parameter_count, const char *const *parameters);
 

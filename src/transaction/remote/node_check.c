@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "commands/dbcommands.h"
 #include "fmgr.h"
@@ -21,6 +22,7 @@
 
 #include "base/catalog/extension_version.h"
 #include "base/catalog/instance.h"
+#include "base/catalog/replicated_tables.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/config.h"
 #include "base/node/former_member.h"
@@ -48,6 +50,8 @@ require_membership(NodeIdentity *identity)
 {
 	require_shared_state();
 	writer_await_start();
+	if (IsTransactionState() && replicated_tables_await_update())
+		refuse_outdated_extension();
 	shmem_get_identity(identity);
 	if (identity->node_id != 0)
 		return;

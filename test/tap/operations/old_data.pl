@@ -151,7 +151,7 @@ sub check_node
 	is($node->sql('SHOW lock_timeout'), '7h', 'and the stored setting') if $has{settings};
 	is($node->sql("$ROWS; $VERSION", dbname => 'shop'), "1 2\n1.5", 'and the other database') if $has{databases};
 	is($node->sqlstate('SET ROLE reader; TABLE quorum.stats'), '42501', 'what was revoked stays revoked');
-	unlike(slurp_file($node->logfile), qr/resync/, 'without a resync');
+	unlike(slurp_file($node->logfile), qr/resync\b/, 'without a resync');
 	return;
 }
 

@@ -91,7 +91,7 @@ sub missing_names
 
 	# What 1.6 has renamed or removed; the changelog lists it.
 	my $changed = qr/^quorum\.(foreign_key_actions|defer_read_barrier|independent)\ |keep_rows|discard
-	  |^(node_status|node_counters|token_samples)\(|^node_\w+_1_[12]\(/x;
+	  |^(node_counters|token_samples)\(|^node_\w+_1_[12]\(/x;
 	return join("\n", grep { !$has{$_} && !/$changed/ } split(/\n/, $was{$surface}));
 }
 
