@@ -79,11 +79,18 @@ check_call(const char *node_name, const char *password, const char *function)
 	PreventInTransactionBlock(true, function);
 }
 
-/* Fills in what a connection string leaves out, from this server. */
+/*
+ * Fills in what a connection string leaves out.  The role and the protection are those of `via`, if
+ * that is not NULL, and the rest is this server's.
+ */
 static char *
-complete(const char *conninfo, const char *parameter, const char *role, const char *port)
+complete(const char *conninfo, const char *parameter, const char *via, const char *port)
 {
+	const char *role = via != NULL ? conninfo_get_user(via) : PEER_ROLE;
+
 	check_conninfo(conninfo, parameter);
+	if (via != NULL)
+		conninfo = conninfo_with_security_of(conninfo, via);
 	conninfo = conninfo_with_default(conninfo, "dbname", get_database_name(MyDatabaseId));
 	if (strcmp(GetConfigOption("ssl", false, false), "on") == 0)
 		conninfo = conninfo_with_default(conninfo, "sslmode", "require");
@@ -96,7 +103,7 @@ static void
 init(FunctionCallInfo fcinfo)
 {
 	char	   *node_name = TEXT_ARGUMENT(0);
-	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", PEER_ROLE, GetConfigOption("port", false, false));
+	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", NULL, GetConfigOption("port", false, false));
 	char	   *password = TEXT_ARGUMENT(2);
 	WritesMode	writes = writes_mode_of(TEXT_ARGUMENT(3));
 
@@ -215,8 +222,8 @@ static void
 join(FunctionCallInfo fcinfo)
 {
 	char	   *node_name = TEXT_ARGUMENT(0);
-	char	   *via = complete(TEXT_ARGUMENT(2), "via", PEER_ROLE, DEF_PGPORT_STR);
-	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", conninfo_get_user(via), GetConfigOption("port", false, false));
+	char	   *via = complete(TEXT_ARGUMENT(2), "via", NULL, DEF_PGPORT_STR);
+	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", via, GetConfigOption("port", false, false));
 	char	   *password = TEXT_ARGUMENT(3);
 	PeerConnection *member;
 

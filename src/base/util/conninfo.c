@@ -121,6 +121,27 @@ conninfo_with_default(const char *conninfo, const char *keyword, const char *val
 	return strcmp(keyword, "password") == 0 ? text.data : conninfo_for_display(text.data);
 }
 
+static bool
+secures_connection(const PQconninfoOption *option)
+{
+	if (strcmp(option->keyword, "sslmode") == 0)
+		return strcmp(option->val, "require") == 0 || strncmp(option->val, "verify-", strlen("verify-")) == 0;
+	return strncmp(option->keyword, "ssl", strlen("ssl")) == 0 ||
+		strcmp(option->keyword, "channel_binding") == 0 || strcmp(option->keyword, "require_auth") == 0;
+}
+
+const char *
+conninfo_with_security_of(const char *conninfo, const char *model)
+{
+	PQconninfoOption *options = PQconninfoParse(model, NULL);
+
+	for (PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
+		if (option->val != NULL && option->val[0] != '\0' && secures_connection(option))
+			conninfo = conninfo_with_default(conninfo, option->keyword, option->val);
+	PQconninfoFree(options);
+	return conninfo;
+}
+
 char *
 conninfo_get_user(const char *conninfo)
 {

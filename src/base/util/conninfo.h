@@ -22,6 +22,9 @@ extern char *conninfo_get_option(const char *conninfo, const char *keyword);
 /* A valid connection string in keyword form, with that option added if it lacks it.  palloc'd. */
 extern char *conninfo_with_default(const char *conninfo, const char *keyword, const char *value);
 
+/* The same for each option by which the model demands TLS, verifies the server or identifies the client. */
+extern const char *conninfo_with_security_of(const char *conninfo, const char *model);
+
 /* The role that it names; NULL: it names none.  palloc'd. */
 extern char *conninfo_get_user(const char *conninfo);
 

@@ -79,6 +79,10 @@ like(call($n3, 'SELECT ' . join_call($n3, $n1, 'sslmode=disable'))->{stderr}, qr
 is($n1->sql('SELECT voters FROM quorum.status'), 1, 'so the first node stays the only voter');
 like(call($n4, 'SELECT ' . join_call($n4, $n1, "sslmode=verify-full sslrootcert=$tls.crt") . q{; SELECT 'next'})->{stderr},
 	qr/"n4" is one of 4 voters/, 'a majority of four is as many');
+like($n1->sql(q{SELECT conninfo FROM quorum.nodes WHERE node_name = 'n4'}), qr/sslmode=verify-full sslrootcert=\Q$tls.crt/,
+	'the others verify a new server as it has verified them');
+like($n1->sql(q{SELECT conninfo FROM quorum.nodes WHERE node_name = 'n3'}), qr/sslmode=require/,
+	'a via without TLS does not turn it off');
 
 is(join("\n", $messages =~ /^((?:ERROR|DETAIL|HINT|.*(?:ERROR|WARNING|NOTICE):).*hush.*)/mg), '', 'no message shows the password');
 like(slurp_file($n1->logfile), qr/execute .*quorum\.allow_peer/, 'the statements of peers are logged');
