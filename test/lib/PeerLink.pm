@@ -55,7 +55,8 @@ sub report_frame
 {
 	my (%said) = @_;
 	my $report = pack('NQ>Q>NCCCNCQ>CQ>NNQ>Q>C/aC/aC', $said{node_id}, $said{incarnation} || 1, $said{said_us} || 1, 0, $said{role} || 2, $said{trouble} || 0, 3, 150001,
-		$said{priority} || 0, 5, 1, 5, 0, 0, 0, 0, '1.1', $said{last_error} // '', 0);
+		$said{priority} || 0, 5, 1, 5, 0, 0, 0, 0, '1.5', $said{last_error} // '', 0);
+	$report .= "\0" x 77;    # the remaining fields, all zero or empty
 	my $bytes = pack('nCCN', 0x514E, 1, 1, 8 + 2 + length($report) + 4) . pack('n/a', $report);
 	return $bytes . pack('N', crc32c($bytes));
 }

@@ -135,18 +135,10 @@ config_digest_get(ConfigDigest *digest)
 }
 
 static bool
-have_meanings(const ConfigDigest *node, const ConfigDigest *leader)
-{
-	return node->meaning.count > 0 && leader->meaning.count > 0;
-}
-
-static bool
 item_differs(int i, const ConfigDigest *node, const ConfigDigest *leader)
 {
 	if (digest_items[i].kind == PROBLEM_LIMIT_IS_LOWER)
 		return node->values[i] < leader->values[i];
-	if (i >= Min(node->meaning.count, leader->meaning.count))
-		return node->values[i] != leader->values[i];
 
 	/* One name is one zone, even if the machines have different versions of the time zone database. */
 	if (strcmp(digest_items[i].name, "TimeZone") == 0 && node->values[i] == leader->values[i])
@@ -348,37 +340,12 @@ compare_kind(ProblemKind kind, const ConfigDigest *own, const ConfigDigest *lead
 			add_name(names, psprintf("%s = %u (leader: %u)", name,
 									 own->values[i] * config_digest_limit_unit(name),
 									 leader->values[i] * config_digest_limit_unit(name)));
-		else if (!have_meanings(own, leader))
-			add_name(names, name);
 		else if (kind == PROBLEM_LOGIN_RULES_DIFFER)
 			add_login_rules(names, &own->meaning, &leader->meaning);
 		else
 			add_setting(names, name, &own->meaning, &leader->meaning);
 	}
 	note_differences(kind, names);
-}
-
-/* For a leader of release 1.3: adds the settings in `list` that `other` lacks, or those that differ. */
-static void
-compare_others(const char *list, const char *other, bool finds_missing, bool skips_rest, StringInfo names)
-{
-	char		name[NAMEDATALEN * 2];
-	char		key[sizeof(name) + 2];
-	char		checksum[9];
-	int			length;
-
-	for (; sscanf(list, " %127[^=]=%8s%n", name, checksum, &length) == 2; list += length)
-	{
-		const char *found;
-
-		snprintf(key, sizeof(key), " %s=", name);
-		found = strstr(other, key);
-		if (skips_rest && strcmp(name, DIGEST_REST) == 0)
-			continue;
-		if (found == NULL ? finds_missing :
-			!finds_missing && strncmp(found + strlen(key), checksum, strlen(checksum)) != 0)
-			add_name(names, name);
-	}
 }
 
 void
@@ -407,25 +374,15 @@ config_digest_compare(void)
 		leader = node.report.digest;
 		pending = node.report.problems.details[PROBLEM_RESTART_PENDING];
 		is_same_version = node.report.server_version / 10000 == PG_VERSION_NUM / 10000;
-		if (node.report.checks_itself &&
-			(own.count == 0 || leader.count == 0 || node.report.role != NODE_LEADER))
+		if (own.count == 0 || leader.count == 0 || node.report.role != NODE_LEADER)
 			return;
 	}
 	initStringInfo(&names);
 	compare_kind(PROBLEM_SETTINGS_DIFFER, &own, &leader, pending, &names);
 	compare_kind(PROBLEM_LIMIT_IS_LOWER, &own, &leader, pending, &names);
 	compare_kind(PROBLEM_LOGIN_RULES_DIFFER, &own, &leader, pending, &names);
-	if (have_meanings(&own, &leader))
+	if (is_compared)
 		add_other_settings(&names, &own.meaning, &leader.meaning, pending, is_same_version);
-	else if (leader.count > 0)
-	{
-		compare_others(leader.others, own.others, false, !is_same_version, &names);
-		if (is_same_version)
-		{
-			compare_others(leader.others, own.others, true, false, &names);
-			compare_others(own.others, leader.others, true, false, &names);
-		}
-	}
 	note_differences(PROBLEM_OTHER_SETTINGS_DIFFER, &names);
 	pfree(names.data);
 }

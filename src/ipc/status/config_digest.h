@@ -7,8 +7,8 @@
  * the leader sends those that are set.  Values are sent as checksums, and as text only if every role
  * could SHOW them.
  *
- * Two nodes compare their ConfigMeanings.  Release 1.3 sends none, and knows only the other fields of
- * ConfigDigest, whose checksums depend more on spelling.  So those must be computed as it does.
+ * Two nodes compare their ConfigMeanings.  ConfigDigest.values has the limits, and checksums of
+ * the time zone's name and of the text of the login rules.
  *
  * Process: the check worker publishes the digest, and the compactor compares it with the leader's.
  * Locks: a spinlock of its own.
@@ -23,7 +23,6 @@
 
 #define DIGEST_INTERVAL_MS 10000	/* it is published this often, and after each reload */
 #define DIGEST_MAX_ITEMS 48
-#define DIGEST_OTHERS_BYTES 2048
 #define DIGEST_REST "..."		/* as a name: all the settings that did not fit */
 #define DIGEST_SETTINGS_BYTES 3072
 #define DIGEST_MAX_RULES 96
@@ -54,7 +53,7 @@ typedef struct DigestRule
 
 typedef struct ConfigMeaning
 {
-	int			count;			/* 0: not known, or release 1.3 */
+	int			count;			/* 0: not known */
 	uint32		values[DIGEST_MAX_ITEMS];	/* in the order of digest_items, without the limits */
 
 	/* Only the leader sends the following, by which a follower names a difference. */
@@ -69,7 +68,6 @@ typedef struct ConfigDigest
 {
 	int			count;			/* 0: not known at present */
 	uint32		values[DIGEST_MAX_ITEMS];	/* in the order of digest_items */
-	char		others[DIGEST_OTHERS_BYTES];	/* " name=checksum" for each, in lower case */
 	ConfigMeaning meaning;
 } ConfigDigest;
 

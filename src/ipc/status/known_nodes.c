@@ -229,8 +229,6 @@ own_trouble(const NodeReport *report, bool worker_has_failed)
 		return TROUBLE_IMPAIRED;	/* a quarantine sets last_error, but apply goes on */
 	if (report->last_error[0] != '\0')
 		return is_behind ? TROUBLE_NOT_APPLYING : TROUBLE_IMPAIRED;
-
-	/* A leader of an older release does not know this problem, and must not pass its role here. */
 	if ((report->problems.kinds & PROBLEM_BIT(PROBLEM_CANNOT_COMMIT)) != 0)
 		return TROUBLE_IMPAIRED;
 	return report->journal_sync_us >= SLOW_SYNC_US ? TROUBLE_SLOW_DISK : TROUBLE_NONE;
@@ -322,7 +320,6 @@ make_own_report(NodeReport *report)
 	report->applied_index = report->has_applied_index ? turn_applied_index() : 0;
 	pg_read_barrier();			/* streaming apply begins before the applied index passes its chunks */
 	report->streamed_index = pg_atomic_read_u64(&QuorumShmem->performed_ahead);
-	report->lists_streams = true;
 	report->stream_count = known_nodes_list_streams(report->streams);
 	report->batch = flow_control_batch_progress(report->applied_index);
 	report->awaited_index = known_nodes_awaited_index();
@@ -338,7 +335,6 @@ make_own_report(NodeReport *report)
 	/* A blocked confirmation is not a trouble of this node, which goes on applying the log. */
 	if (report->blocked_by == 0)
 		report->blocked_by = (uint32) open_requests_blocker(&report->blocked_group);
-	report->checks_itself = true;
 	report->proof = known->proof;
 	config_digest_get(&report->digest);
 	LWLockAcquire(known->lock, LW_SHARED);

@@ -121,7 +121,7 @@ get_link(Cursor *cursor, ReportedLink *link)
 	get_text(cursor, link->error, sizeof(link->error));
 }
 
-/* Problems are written in groups of 32 kinds, because release 1.4 has room for only one. */
+/* Problems are written in groups of 32 kinds. */
 static void
 put_problems(Cursor *cursor, const NodeProblems *problems, int first_kind)
 {
@@ -162,7 +162,7 @@ put_health(Cursor *cursor, const NodeReport *report)
 		put(cursor, report->digest.values[i], 4);
 	put(cursor, report->wish.ballot_round, 8);
 	put(cursor, report->wish.target_id, 4);
-	put_sized_text(cursor, report->role == NODE_LEADER ? report->digest.others : "", 2);
+	put_sized_text(cursor, "", 2);	/* unused, but release 1.5 expects the field */
 }
 
 /* Skips the digest items that only a newer build knows. */
@@ -170,8 +170,8 @@ static void
 get_health(Cursor *cursor, NodeReport *report)
 {
 	int			item_count;
+	char		unused[1];
 
-	report->checks_itself = true;
 	get_problems(cursor, &report->problems, 0);
 	item_count = (int) get(cursor, 1);
 	for (int i = 0; i < item_count; i++)
@@ -183,7 +183,7 @@ get_health(Cursor *cursor, NodeReport *report)
 	}
 	report->wish.ballot_round = get(cursor, 8);
 	report->wish.target_id = (uint32) get(cursor, 4);
-	get_sized_text(cursor, report->digest.others, sizeof(report->digest.others), 2);
+	get_sized_text(cursor, unused, sizeof(unused), 2);
 }
 
 static void
@@ -237,7 +237,7 @@ get_meaning(Cursor *cursor, ConfigMeaning *meaning)
 static void
 put_streams(Cursor *cursor, const NodeReport *report)
 {
-	put(cursor, report->lists_streams ? 1 : 0, 1);
+	put(cursor, 1, 1);			/* tells release 1.5 that the list follows */
 	put(cursor, report->stream_count, 1);
 	for (int i = 0; i < report->stream_count; i++)
 	{
@@ -252,7 +252,7 @@ put_streams(Cursor *cursor, const NodeReport *report)
 static void
 get_streams(Cursor *cursor, NodeReport *report)
 {
-	report->lists_streams = get(cursor, 1) != 0;
+	(void) get(cursor, 1);
 	for (int left = (int) get(cursor, 1); left > 0; left--)
 	{
 		ReportedStream stream;
@@ -297,8 +297,6 @@ put_report(Cursor *cursor, const NodeReport *report, uint32 age_ms)
 	put(cursor, report->is_in_initial_sync ? 1 : 0, 1);
 	put(cursor, report->has_cluster_slots ? 1 : 0, 1);
 	put(cursor, report->streamed_index, 8);
-	if (!report->checks_itself) /* a relayed report may be from an older node */
-		return;
 	put_health(cursor, report);
 	put(cursor, report->batch.work, 8);
 	put(cursor, report->batch.entry_bytes, 4);
@@ -338,8 +336,6 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	cursor->fits = cursor->fits && report->node_id != 0 && report->link_count <= QUORUM_MAX_MEMBERS;
 	for (int i = 0; cursor->fits && i < report->link_count; i++)
 		get_link(cursor, &report->links[i]);
-	if (cursor->at == cursor->end)	/* extension 1.1 ends here */
-		return;
 	report->awaited_index = get(cursor, 8) & PG_INT64_MAX;
 	report->copy_state = (CopyState) get_limited(cursor, COPY_RUNNING);
 	report->has_quarantine = get(cursor, 1) != 0;
@@ -347,19 +343,13 @@ get_report(Cursor *cursor, NodeReport *report, uint32 *age_ms)
 	report->is_in_initial_sync = get(cursor, 1) != 0;
 	report->has_cluster_slots = get(cursor, 1) != 0;
 	report->streamed_index = get(cursor, 8) & PG_INT64_MAX;
-	if (cursor->at == cursor->end)	/* release 1.2 ends here */
-		return;
 	get_health(cursor, report);
 	report->batch.work = get(cursor, 8);
 	report->batch.entry_bytes = (uint32) get(cursor, 4);
-	if (cursor->at == cursor->end)	/* release 1.3 ends here */
-		return;
 	get_meaning(cursor, &report->digest.meaning);
 	report->proof = (CommitProof) get_limited(cursor, PROOF_GIVEN);
 	report->blocked_group = get(cursor, 8);
 	get_streams(cursor, report);
-	if (cursor->at == cursor->end)	/* release 1.4 ends here */
-		return;
 	report->holds_lease = get(cursor, 1) != 0;
 	get_problems(cursor, &report->problems, 32);
 }

@@ -54,8 +54,7 @@ typedef enum CopyState
  */
 typedef enum CommitProof
 {
-	PROOF_UNSUPPORTED = 0,		/* release 1.3 or older */
-	PROOF_LACKING,
+	PROOF_LACKING = 1,
 	PROOF_GIVEN
 } CommitProof;
 
@@ -107,14 +106,14 @@ typedef struct NodeReport
 	uint64		chosen_index;
 	uint64		applied_index;
 	bool		has_applied_index;	/* false: the apply worker has not found it yet */
-	uint64		awaited_index;	/* a session there waits for the others to apply this; 0: none, or extension 1.1 */
-	CopyState	copy_state;		/* extension 1.1 reports neither this nor the next */
+	uint64		awaited_index;	/* a session there waits for the others to apply this; 0: none */
+	CopyState	copy_state;
 	bool		has_quarantine;
-	char		join_progress[REPORT_PROGRESS_BYTES];	/* empty: it is not joining, or extension 1.1 */
+	char		join_progress[REPORT_PROGRESS_BYTES];	/* empty: it is not joining */
 	bool		is_in_initial_sync; /* joining: has no tables yet, and accepts no links */
-	bool		has_cluster_slots;	/* quorum.cluster_slots; extension 1.1 has no such setting */
+	bool		has_cluster_slots;	/* quorum.cluster_slots */
 
-	/* Open transactions are applied up to this chunk; 0: none, or extension 1.1. */
+	/* Open transactions are applied up to this chunk; 0: none. */
 	uint64		streamed_index;
 
 	uint32		blocked_by;		/* PID of the process that blocks apply, or 0 */
@@ -126,7 +125,6 @@ typedef struct NodeReport
 	int			link_count;
 	ReportedLink links[QUORUM_MAX_MEMBERS];
 
-	bool		checks_itself;	/* false: release 1.2 or older, which reports none of the following */
 	NodeProblems problems;
 	ConfigDigest digest;
 	SwitchoverWish wish;
@@ -135,9 +133,8 @@ typedef struct NodeReport
 	CommitProof proof;
 	uint64		blocked_group;	/* if blocked_by blocks only one confirmation: its transaction; else 0 */
 
-	bool		holds_lease;	/* release 1.4 does not report it */
+	bool		holds_lease;
 
-	bool		lists_streams;	/* false: release 1.3 or older, which has only streamed_index */
 	int			stream_count;
 	ReportedStream streams[REPORT_MAX_STREAMS];
 } NodeReport;
