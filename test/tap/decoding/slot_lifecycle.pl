@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # The slots worker through the life of a node: crashes, lost slots, too few slots, the setting turned off,
 # joins and removals.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: upgrade
+# Tier: long; also upgrade
 # Release 1.1 leaves large objects and the rows of extensions on the node that wrote them.  After the
 # upgrade such changes draw a warning, until replicate_database() is called again and sends them.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: upgrade
+# Tier: long; also upgrade
 # The image's update of the extension waits until no node can go back to the old release, and for no lock.
 use strict;
 use warnings;

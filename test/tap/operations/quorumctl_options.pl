@@ -1,4 +1,4 @@
-# Tier: soak
+# Tier: long
 # The options of quorumctl that test/tap/operations/quorumctl.pl leaves out, the kinds of data directory
 # that join accepts or refuses, and names that need quoting.
 use strict;

@@ -1,4 +1,4 @@
-# Tier: upgrade
+# Tier: long; also upgrade
 # A cluster of the previous release with a history (all types, sequences, tokens, an open outcome, a removed node, a trimmed log) is upgraded node by node under
 # load, with a bulk load beside small transactions.  What was stored is there, what was named answers as before, and no outage is longer than a failover.
 use strict;

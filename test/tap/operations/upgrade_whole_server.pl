@@ -1,4 +1,4 @@
-# Tier: upgrade
+# Tier: long; also upgrade
 # The README's cluster, made by release 1.5 with all databases and stored configuration, is upgraded
 # node by node under writes.  At each step both releases lead, and change the schema and the configuration.
 use strict;
