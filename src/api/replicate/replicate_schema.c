@@ -403,7 +403,7 @@ begin_replication(char *name, bool may_discard)
 	if (is_database)
 		database_properties_let_members_connect();
 	script_details_check_triggers(name);
-	record.script = psprintf("%s\n%s", schema_dump(name, true), column_order_statements(name));
+	record.script = psprintf("%s\n%s", schema_dump(name), column_order_statements(name));
 	record.ordinary_roles = list_ordinary_roles();
 	schema_do_own_work(run_query,
 					   psprintf("INSERT INTO quorum.replicated_schema (schema_name) VALUES (%s)",

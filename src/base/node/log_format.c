@@ -14,14 +14,6 @@ log_format_in_force(void)
 	return *(volatile int *) &QuorumShmem->status.log_format;
 }
 
-bool
-log_format_is_known_before(int format)
-{
-	int			in_force = log_format_in_force();
-
-	return in_force != 0 && in_force < format;
-}
-
 void
 report_node_not_started(void)
 {

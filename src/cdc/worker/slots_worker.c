@@ -77,7 +77,6 @@ check_prerequisites(void)
 {
 	SlotCatalog catalog = {0};
 	SnapshotProgress copy;
-	const char *obstacle = NULL;
 	bool		is_copying;
 	ListCell   *cell;
 
@@ -86,11 +85,9 @@ check_prerequisites(void)
 	snapshot_progress_get(&copy);
 	is_copying = (copy.phase >= SNAPSHOT_CONNECTING && copy.phase <= SNAPSHOT_COMMITTING) ||
 		copy_is_unfinished() || !slot_catalog_try_read(&catalog);
+	worker.may_work = !is_copying;
 	if (is_copying)
-		obstacle = "this node is copying the tables";
-	worker.may_work = obstacle == NULL;
-	if (obstacle != NULL)
-		slots_worker_set_error(obstacle);
+		slots_worker_set_error("this node is copying the tables");
 	server_slots_restart_idle_timeout(&catalog);
 	if (is_copying)
 		return;

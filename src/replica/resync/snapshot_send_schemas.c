@@ -66,7 +66,7 @@ quorum_schema_scripts(PG_FUNCTION_ARGS)
 	{
 		Datum		values[2] = {
 			DirectFunctionCall1(namein, CStringGetDatum(lfirst(cell))),
-			CStringGetTextDatum(schema_dump(lfirst(cell), true))
+			CStringGetTextDatum(schema_dump(lfirst(cell)))
 		};
 		bool		nulls[2] = {false, false};
 

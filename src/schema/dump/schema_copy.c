@@ -124,7 +124,7 @@ has_other_column_order(const SchemaScript *theirs)
 static bool
 needs_rebuild(const SchemaRecord *record, const SchemaScript *theirs)
 {
-	char	   *own_script = schema_dump(record->schema_name, script_has_details(theirs->statements));
+	char	   *own_script = schema_dump(record->schema_name);
 	SchemaScript *ours = schema_script_parse(schema_dump_definitions(own_script));
 
 	return !schema_script_is_same(ours, theirs) || has_other_column_order(theirs) ||

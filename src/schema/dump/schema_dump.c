@@ -219,7 +219,7 @@ append_exclusions(StringInfo command)
 }
 
 static char *
-make_command(const char *schema_name, bool with_details)
+make_command(const char *schema_name)
 {
 	StringInfoData command;
 	StringInfoData pattern;
@@ -228,7 +228,7 @@ make_command(const char *schema_name, bool with_details)
 	appendStringInfoString(&pattern, "--schema=");
 	append_pattern(&pattern, schema_name);
 
-	append_program(&command, "pg_dump", with_details && schema_name[0] == '\0' ? DUMP_MEMBERS_OPTION : "");
+	append_program(&command, "pg_dump", schema_name[0] == '\0' ? DUMP_MEMBERS_OPTION : "");
 	appendStringInfoString(&command, " --schema-only --no-subscriptions --no-tablespaces");
 	if (catalog_is_pinned())
 		append_argument(&command, psprintf("--snapshot=%s", ExportSnapshot(pinned_snapshot)));
@@ -414,15 +414,14 @@ statement_for_public(void)
 }
 
 char *
-schema_dump(const char *schema_name, bool with_details)
+schema_dump(const char *schema_name)
 {
 	char	   *roles = schema_name[0] == '\0' ? schema_dump_roles() : NULL;	/* soon after the snapshot */
-	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name, with_details)),
+	char	   *script = psprintf("%s\n%s\n%s", dump_definitions(make_command(schema_name)),
 								  query_text(local_indexes_query),
 								  concurrent_replay_script(schema_name));
 
-	if (with_details)
-		script = script_details_add(schema_name, script);
+	script = script_details_add(schema_name, script);
 	if (schema_name[0] != '\0')
 		return script;
 	return psprintf("%s\n%s%s%s\n%s\n%s\n" DATABASE_SCRIPT_MARK "%s", roles,
@@ -440,7 +439,7 @@ schema_dump_definitions(const char *script)
 
 /* --verbose also reports its progress, object by object.  Errors have shown in the run without it. */
 char *
-schema_dump_with_oids(const char *schema_name, bool with_details)
+schema_dump_with_oids(const char *schema_name)
 {
-	return dump_definitions(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name, with_details)));
+	return dump_definitions(psprintf("%s --verbose 2>" DEVNULL, make_command(schema_name)));
 }

@@ -782,8 +782,7 @@ rebuild_schema(Rebuild rebuild, const CopyLocks *locks, bool is_copy, LocalLoss 
 	rebuild.theirs = schema_script_parse(schema_dump_definitions(record->script));
 	rebuild.locals = list_concat(list_local_objects(record->schema_name), list_local_rows());
 	if (is_copy && (rebuild.locals != NIL || copy_is_in_steps()) && schema_rebuild_may_keep())
-		rebuild.ours = schema_script_parse(schema_dump_with_oids(record->schema_name,
-																 script_has_details(rebuild.theirs->statements)));
+		rebuild.ours = schema_script_parse(schema_dump_with_oids(record->schema_name));
 
 	/* A copy in steps cannot roll back, so an error ends its attempt. */
 	if (rebuild.ours != NULL && copy_is_in_steps())

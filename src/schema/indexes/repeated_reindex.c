@@ -33,12 +33,6 @@
 #include "transaction/capture/effects/analyzed_tables.h"
 #include "transaction/capture/rows/written_tables.h"
 
-static bool
-replicas_repeat(void)
-{
-	return database_capture_is_complete();
-}
-
 static void
 log_request(ReindexTarget target, Oid schema, const char *name)
 {
@@ -99,7 +93,7 @@ repeated_reindex_utility(UtilityCall *call)
 
 	/* An extension's script runs on each node. */
 	if (!is_repeated || am_apply_worker || creating_extension || quorum_ddl == DDL_LOCAL ||
-		!in_quorum_database() || !replicas_repeat() || !maintenance_can_be_logged())
+		!in_quorum_database() || !database_capture_is_complete() || !maintenance_can_be_logged())
 		return;
 
 	/* Commit the rebuild first, so that its work is not lost if the entry is refused. */
@@ -125,5 +119,5 @@ repeated_reindex_utility(UtilityCall *call)
 void
 repeated_reindex_defer_refresh(DdlStatement *statement)
 {
-	statement->stop = replicas_repeat();
+	statement->stop = database_capture_is_complete();
 }

@@ -88,7 +88,7 @@ report(int sqlstate, const char *what, const char *detail, const char *hint)
 			(errmsg("cannot replicate %s", what),
 			 errdetail("The change stays on this node, because the database is still replicated "
 					   "as in pg_quorum 1.1."),
-			 errhint("After all nodes run 1.2, call quorum.replicate_database() again. "
+			 errhint("Call quorum.replicate_database() again. "
 					 "From then on, such a change is replicated or refused.")));
 }
 
