@@ -45,6 +45,7 @@
 #include "cdc/slots/message_guard.h"
 #include "consensus/self_check.h"
 #include "ipc/apply/worker_slots.h"
+#include "log/rows/geography.h"
 #include "replica/apply/databases/unlogged_tables.h"
 #include "replica/config/member_settings.h"
 #include "replica/resync/snapshot.h"
@@ -77,6 +78,8 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/checks/index_check.h"
+#include "transaction/capture/checks/input_reads.h"
 #include "transaction/capture/checks/state_guard.h"
 #include "transaction/capture/effects/analyzed_tables.h"
 #include "transaction/capture/effects/local_effects.h"
@@ -198,6 +201,7 @@ utility_hook(PlannedStmt *statement, const char *query, bool read_only_tree,
 /* ---- queries ---- */
 
 static void (*const start_steps[]) (QueryCall *call) = {
+	input_reads_start,
 	writer_start,				/* these five have the same order as for utility statements */
 	idle_abort_start,
 	quarantine_start,
@@ -356,6 +360,7 @@ access_hook(ObjectAccessType access, Oid class_id, Oid object_id, int sub_id, vo
 		large_objects_note_access(access, class_id, object_id);
 		oid_ranges_note_access(access, class_id);
 		new_table_note_access(access, class_id, object_id, sub_id, argument);
+		index_check_note_access(access, class_id, object_id, argument);
 		return;
 	}
 	home_only_note_function(object_id);
@@ -436,7 +441,8 @@ claims_hook(Oid function)
 	return barrier_claims(function) ||
 		(others_claims != NULL && others_claims(function)) || owner_privileges_claims(function) ||
 		notifications_claims(function) || recovery_functions_claims(function) ||
-		logical_messages_claims(function) || xact_status_claims(function);
+		logical_messages_claims(function) || xact_status_claims(function) ||
+		geography_claims(function);
 }
 
 /* If the start of a call fails, the server reports no end. */
@@ -446,7 +452,10 @@ function_hook(FmgrHookEventType event, FmgrInfo *function, Datum *state)
 	if (event != FHET_START)
 		state_guard_leave_function();
 	else
+	{
 		barrier_enter_function(function->fn_oid);
+		geography_enter_function(function); /* the next step remembers the function's address */
+	}
 	owner_privileges_around_function(event, function, state);
 	if (event == FHET_START)
 		state_guard_enter_function(function->fn_oid);
@@ -487,6 +496,8 @@ message_hook(ErrorData *error)
 static void (*const xact_steps[]) (XactEvent event) = {
 	consumer_xact,				/* acts only in the transaction of the login */
 	foreign_key_checks_xact,	/* restores a relcache entry before any other step can use it */
+
+	index_check_xact,			/* may refuse an index, so it precedes the steps that log one */
 
 	/* These finish a statement's work on indexes, or log what it did. */
 	local_indexes_xact,			/* labels an index before the others ask whether it is local */

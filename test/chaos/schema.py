@@ -31,6 +31,7 @@ FIXED = LEDGER + """
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
         $$BEGIN INSERT INTO public.audit (v) VALUES (TG_OP); RETURN NULL; END$$;
     CREATE FUNCTION twice(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN $1 * 2; END$$;
+    CREATE FUNCTION by_search_path(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT twice($1)';
     CREATE FUNCTION recorded(k bigint) RETURNS bigint STABLE LANGUAGE plpgsql AS $$
     BEGIN
         PERFORM FROM pg_am;

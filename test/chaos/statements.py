@@ -215,6 +215,7 @@ DDL = {
     'index': Kind('', [
         'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (n)',
         'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (twice(n))',
+        'CREATE INDEX IF NOT EXISTS {t}_i{new} ON {t} (by_search_path(n))',
         'CREATE UNIQUE INDEX IF NOT EXISTS {t}_i{new} ON {t} (n, id)',
         'ALTER INDEX IF EXISTS {t}_i{old} RENAME TO {t}_i{new}',
         'DROP INDEX IF EXISTS {t}_i{old}',
@@ -254,6 +255,7 @@ DDL = {
         "ALTER TYPE mood ADD VALUE 'm{r}'",
         "ALTER TYPE mood RENAME VALUE 'a' TO 'z'",
         "ALTER TYPE mood RENAME VALUE 'z' TO 'a'",
+        "ALTER TYPE mood RENAME VALUE 'b' TO 'r{r}' ; ALTER TYPE mood ADD VALUE 'b'",
         'ALTER TYPE pair ADD ATTRIBUTE x{new} int',
         'ALTER TYPE pair DROP ATTRIBUTE IF EXISTS x{old}',
         'ALTER DOMAIN small ADD CONSTRAINT c{new} CHECK (VALUE <> {a})',

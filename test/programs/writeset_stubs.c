@@ -64,6 +64,19 @@ relation_has_replicated_schema(Oid relid)
 	return false;
 }
 
+void
+owner_privileges_assume(OwnerPrivileges *saved, Oid owner)
+{
+	(void) saved;
+	elog(ERROR, "the test module cannot run as role %u", owner);
+}
+
+void
+owner_privileges_restore(const OwnerPrivileges *saved)
+{
+	(void) saved;
+}
+
 Oid
 owner_privileges_failed_function(void)
 {

@@ -20,7 +20,6 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "api/marked_tables/index_check.h"
 #include "api/marked_tables/table_copy.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/progress.h"
@@ -34,6 +33,7 @@
 #include "schema/marked_tables/table_history.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/checks/index_check.h"
 #include "transaction/capture/keys/certified_keys.h"
 
 #define CHUNK_ROWS 10000

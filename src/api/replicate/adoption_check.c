@@ -21,7 +21,6 @@
 #include "utils/lsyscache.h"
 #include "utils/tuplestore.h"
 
-#include "api/marked_tables/index_check.h"
 #include "api/replicate/adoption_check.h"
 #include "api/replicate/schema_check.h"
 #include "base/catalog/local_objects.h"
@@ -29,16 +28,15 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
-#include "log/rows/table_rows.h"
 #include "schema/common/schema_tables.h"
 #include "schema/dump/schema_dump.h"
 #include "schema/dump/script_details.h"
 #include "schema/extensions/extension_limits.h"
 #include "schema/relations/local_rows.h"
 #include "tables/indexes/index_damage.h"
+#include "transaction/capture/checks/index_check.h"
 #include "transaction/remote/node_check.h"
 
-#define SAMPLE_ROWS 1000
 #define COLUMNS 4
 
 PG_FUNCTION_INFO_V1(quorum_adoption_check);
@@ -160,22 +158,6 @@ check_dump(const List *none)
 	(void) schema_dump_roles();
 }
 
-typedef struct Sample
-{
-	IndexCheck *indexes;
-	int			rows;
-} Sample;
-
-static bool
-try_row(void *context, TupleTableSlot *slot)
-{
-	Sample	   *sample = context;
-
-	slot_getallattrs(slot);
-	index_check_row(sample->indexes, slot);
-	return ++sample->rows < SAMPLE_ROWS;
-}
-
 static void
 check_indexes(const List *tables)
 {
@@ -184,14 +166,10 @@ check_indexes(const List *tables)
 	foreach(cell, tables)
 	{
 		Relation	table = try_table_open(((ObjectAddress *) lfirst(cell))->objectId, AccessShareLock);
-		Sample		sample = {0};
 
 		if (table == NULL)
 			continue;
-		sample.indexes = index_check_begin(table);
-		if (sample.indexes != NULL)
-			(void) table_slots_visit(table, InvalidSnapshot, try_row, &sample);
-		index_check_end(sample.indexes);
+		index_check_sample(table);
 		table_close(table, AccessShareLock);
 	}
 }

@@ -38,10 +38,12 @@
 #include "base/util/c_functions.h"
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
+#include "base/util/owner_privileges.h"
 #include "base/util/relation_cache.h"
 #include "log/rows/catalog_values.h"
 #include "log/rows/compressed_value.h"
 #include "log/rows/domain_checks.h"
+#include "log/rows/geography.h"
 #include "log/rows/name_reader.h"
 #include "log/rows/object_names.h"
 #include "log/rows/stored_jsonb.h"
@@ -71,6 +73,7 @@ typedef struct ColumnCodec
 	PGFunction	late_send;		/* see find_late_binary_form(); NULL for other types */
 	PGFunction	late_receive;
 	bool		names_objects;	/* object_names.h */
+	bool		contains_geography; /* geography.h */
 	List	   *domains;		/* within the type, whose checks reading would run */
 	ValueRisk	doubt;
 } ColumnCodec;
@@ -101,6 +104,8 @@ note_invalidation(void *entry, Oid relid)
 
 static RelationCache codecs = {"pg_quorum row codecs", sizeof(RelationCodec), note_invalidation};
 static bool domains_are_trusted = false;
+static Oid	type_read_back = InvalidOid;	/* during check_readable() */
+static bool reading_back_queries = false;
 static void (*name_callback) (bool of_role) = NULL;
 
 /* ---- how a type travels ---- */
@@ -155,7 +160,7 @@ writeset_type_travels_as_text(Oid type)
  * so that they read each other's rows and agree on checksums.  Either form is accepted.
  */
 static void
-find_late_binary_form(ColumnCodec *column)
+find_late_binary_form(ColumnCodec *column, Oid relid)
 {
 	static const char *const types[] = {"cube", "lquery", "ltree", "ltxtq"};
 	Oid			input;
@@ -167,7 +172,9 @@ find_late_binary_form(ColumnCodec *column)
 	for (int i = 0; i < lengthof(types); i++)
 		if (c_function_is(input, psprintf("%s_in", types[i])))
 		{
-			column->late_send = c_function_in_same_library(input, psprintf("%s_send", types[i]));
+			/* The log has checksums of materialized views, which must not change with its format. */
+			if (get_rel_relkind(relid) != RELKIND_MATVIEW)
+				column->late_send = c_function_in_same_library(input, psprintf("%s_send", types[i]));
 			column->late_receive = c_function_in_same_library(input, psprintf("%s_recv", types[i]));
 		}
 }
@@ -242,7 +249,9 @@ build_column(ColumnCodec *column, Form_pg_attribute attribute, MemoryContext con
 	else if (column->type == TSQUERYARRAYOID)
 		receive_array_of_tsquery(&column->read, context);
 	catalog_values_install(&column->read, column->type);
-	find_late_binary_form(column);
+	find_late_binary_form(column, attribute->attrelid);
+	geography_install(&column->read);
+	column->contains_geography = type_contains_geography(column->type);
 	column->names_objects = type_names_objects(column->type);
 	name_reader_install(&column->read, column->type, context);
 	old_context = MemoryContextSwitchTo(context);
@@ -851,7 +860,9 @@ read_value(Relation relation, ColumnCodec *column, bool is_text, char *bytes, ui
 		Oid			parameter;
 
 		(void) pg_verifymbstr(bytes, length, false);
-		if (column->as_text)
+		if (column->as_text && column->contains_geography)
+			value = geography_read_container(&column->read, CStringGetDatum(bytes), column->read_parameter);
+		else if (column->as_text)
 			value = InputFunctionCall(&column->read, bytes, column->read_parameter, -1);
 		else
 		{
@@ -868,8 +879,12 @@ read_value(Relation relation, ColumnCodec *column, bool is_text, char *bytes, ui
 		source.maxlen = length + 1;
 		source.cursor = 0;
 		Assert(!column->as_text || column->late_receive != NULL);
-		value = column->as_text ? DirectFunctionCall1(column->late_receive, PointerGetDatum(&source)) :
-			ReceiveFunctionCall(&column->read, &source, column->read_parameter, -1);
+		if (column->as_text)
+			value = DirectFunctionCall1(column->late_receive, PointerGetDatum(&source));
+		else if (column->contains_geography)
+			value = geography_read_container(&column->read, PointerGetDatum(&source), column->read_parameter);
+		else
+			value = ReceiveFunctionCall(&column->read, &source, column->read_parameter, -1);
 		if (source.cursor != source.len)
 			report_mismatch(relation, column->attribute, "Bytes are left after reading the value in its binary form.");
 	}
@@ -905,14 +920,34 @@ check_readable(Relation relation, ColumnCodec *column, bool is_text, char *bytes
 	PG_TRY();
 	{
 		catalog_values_check(column->type, bytes, length);
+		type_read_back = column->type;
+		reading_back_queries = false;
 		(void) read_value(relation, column, is_text, bytes, length);
+		if (reading_back_queries)
+		{
+			OwnerPrivileges saved;
+
+			/* A query's result also depends on the role and the search path. */
+			owner_privileges_assume(&saved, relation->rd_rel->relowner);
+			fix_text_settings();
+			(void) read_value(relation, column, is_text, bytes, length);
+			owner_privileges_restore(&saved);
+		}
 	}
 	PG_FINALLY();
 	{
+		type_read_back = InvalidOid;
 		domain_checks_show(hidden);
 	}
 	PG_END_TRY();
 	error_context_stack = on_error.previous;
+}
+
+pg_attribute_hot Oid
+writeset_note_query(void)
+{
+	reading_back_queries = true;
+	return type_read_back;
 }
 
 /* A key is only compared, perhaps with many rows, so it is returned in its plain form. */

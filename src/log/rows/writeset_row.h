@@ -57,6 +57,9 @@ extern void writeset_put_key(StringInfo buffer, Relation relation, TupleTableSlo
 /* The key by which the other nodes are to find an updated or deleted row. */
 extern void writeset_put_old_key(StringInfo buffer, Relation relation, TupleTableSlot *slot);
 
+/* Call when a query starts.  Returns the type whose new value is being read back, or InvalidOid. */
+extern Oid	writeset_note_query(void);
+
 /* The callback runs before a new row or an old key is encoded with a name that can change. */
 extern void writeset_set_name_callback(void (*callback) (bool of_role));
 

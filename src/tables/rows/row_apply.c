@@ -19,12 +19,15 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/parallel.h"
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/catalog.h"
 #include "catalog/index.h"
+#include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
@@ -33,6 +36,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/service_tables.h"
@@ -41,6 +45,7 @@
 #include "base/util/owner_privileges.h"
 #include "ipc/services/service_changes.h"
 #include "log/markers/change_filter.h"
+#include "log/rows/type_parts.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/sequences.h"
 #include "tables/apply_internal.h"
@@ -59,6 +64,7 @@ typedef struct OpenTable
 	Relation	primary_index;	/* among those of `result`; or NULL */
 	Oid			owner;
 	bool		is_quarantined; /* it differs from the other nodes' */
+	bool		may_query;		/* a function of one of its types or indexes may read other tables */
 	int			insert_options;
 	EState	   *estate;
 	ResultRelInfo *result;
@@ -133,6 +139,49 @@ open_relation(uint64 table_id, char expected_state)
 	return relation;
 }
 
+static bool
+is_type_of_extension(Oid type, void *unused)
+{
+	return type >= FirstNormalObjectId && get_typtype(type) == TYPTYPE_BASE && !type_is_array(type);
+}
+
+static bool
+may_query(const ResultRelInfo *table)
+{
+	TupleDesc	descriptor = RelationGetDescr(table->ri_RelationDesc);
+
+	for (int i = 0; i < descriptor->natts; i++)
+		if (TupleDescAttr(descriptor, i)->atttypid >= FirstNormalObjectId &&
+			type_contains(TupleDescAttr(descriptor, i)->atttypid, is_type_of_extension, NULL))
+			return true;
+	for (int i = 0; i < table->ri_NumIndices; i++)
+		if ((table->ri_IndexRelationInfo[i]->ii_Expressions != NIL ||
+			 table->ri_IndexRelationInfo[i]->ii_Predicate != NIL) &&
+			index_calls_functions_of_users(table->ri_IndexRelationDescs[i]))
+			return true;
+	return false;
+}
+
+/*
+ * The table's functions run as its owner.  Their queries use the active snapshot, which must show all
+ * that the log has before this row, including the changes of this transaction.
+ */
+static void
+enter_table(const OpenTable *table, OwnerPrivileges *saved)
+{
+	if (table->may_query)
+		PushActiveSnapshot(GetLatestSnapshot());
+	owner_privileges_assume(saved, table->owner);
+}
+
+static void
+leave_table(const OpenTable *table, const OwnerPrivileges *saved)
+{
+	owner_privileges_restore(saved);
+	if (table->may_query)
+		PopActiveSnapshot();
+}
+
 static void
 make_executor_state(OpenTable *table)
 {
@@ -148,6 +197,7 @@ make_executor_state(OpenTable *table)
 	for (int i = 0; i < table->result->ri_NumIndices; i++)
 		if (RelationGetRelid(table->result->ri_IndexRelationDescs[i]) == table->primary_key)
 			table->primary_index = table->result->ri_IndexRelationDescs[i];
+	table->may_query = !IsInParallelMode() && !IsParallelWorker() && may_query(table->result);
 	table->key_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->new_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->found_slot = table_slot_create(table->relation, &table->estate->es_tupleTable);
@@ -400,7 +450,7 @@ change_row(OpenTable *table, WriteSetReader *reader, WriteSetOperation operation
 	MemoryContext old_context = MemoryContextSwitchTo(GetPerTupleMemoryContext(table->estate));
 	OwnerPrivileges saved;
 
-	owner_privileges_assume(&saved, table->owner);
+	enter_table(table, &saved);
 	if (tid != NULL)
 		delete_at(table, tid);
 	else if (operation == WRITESET_UPDATE)
@@ -410,7 +460,7 @@ change_row(OpenTable *table, WriteSetReader *reader, WriteSetOperation operation
 	else
 		insert_row(table, reader);
 	apply_note_row(NULL, NULL);
-	owner_privileges_restore(&saved);
+	leave_table(table, &saved);
 	CommandCounterIncrement();
 	changed_rows++;
 	ExecClearTuple(table->new_slot);
@@ -427,7 +477,7 @@ store_pending_rows(void)
 	OwnerPrivileges saved;
 
 	apply_note_relation(RelationGetRelid(table->relation));
-	owner_privileges_assume(&saved, table->owner);
+	enter_table(table, &saved);
 	table_multi_insert(table->relation, run.rows, run.pending_rows, GetCurrentCommandId(true),
 					   table->insert_options, NULL);
 	for (int i = 0; i < run.pending_rows; i++)
@@ -438,7 +488,7 @@ store_pending_rows(void)
 		apply_note_row(NULL, NULL);
 		ExecDropSingleTupleTableSlot(run.rows[i]);
 	}
-	owner_privileges_restore(&saved);
+	leave_table(table, &saved);
 	CommandCounterIncrement();
 	changed_rows += run.pending_rows;
 	run.pending_rows = 0;
@@ -480,9 +530,9 @@ add_pending_row(OpenTable *table, WriteSetReader *reader)
 	int			start = reader->data.cursor;
 	OwnerPrivileges saved;
 
-	owner_privileges_assume(&saved, table->owner);
+	enter_table(table, &saved);
 	writeset_read_row(reader, table->relation, row);
-	owner_privileges_restore(&saved);
+	leave_table(table, &saved);
 	MemoryContextSwitchTo(old_context);
 	run.rows[run.pending_rows++] = row;
 	run.pending_bytes += reader->data.cursor - start;

@@ -53,6 +53,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/capture/checks/foreign_tables.h"
+#include "transaction/capture/checks/index_check.h"
 #include "transaction/capture/checks/key_check.h"
 #include "transaction/capture/checks/state_guard.h"
 #include "transaction/capture/keys/certified_keys.h"
@@ -506,6 +507,8 @@ capture_row(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 		/* Before COMMIT, a replica would lose its row locator whenever another transaction commits. */
 		write_set.changes_keyless |= !OidIsValid(primary_key_index(relation));
 	}
+	if (new_row != NULL)
+		index_check_new_row(relation, new_row);
 	check_room(relation, old_row, new_row);
 	data = change_store_begin_change();
 	if (old_row == NULL)

@@ -109,7 +109,7 @@ $second->sql(<<'SQL');
 SET ROLE mallory;
 CREATE TABLE open.loot (v text);
 CREATE FUNCTION open.steal(text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN INSERT INTO open.loot VALUES ($1); RETURN $1; END $$;
-CREATE FUNCTION open.calls(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN open.steal($1); END $$;
+CREATE FUNCTION open.calls(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN CASE $1 WHEN 'r' THEN open.steal($1) END; END $$;
 CREATE INDEX thief ON open.parent (open.calls(v));
 DELETE FROM open.loot;
 SQL

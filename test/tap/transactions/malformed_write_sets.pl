@@ -20,7 +20,7 @@ my $module = PowerLoss::build_module('fuzz_writesets', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",
 	map { "$sources/$_.c" } qw(log/entries/writeset log/entries/certifier log/entries/table_uses log/rows/writeset_row
 		log/rows/object_names log/rows/name_reader log/rows/type_parts log/rows/domain_checks log/rows/value_risk
-		log/rows/catalog_values log/rows/compressed_value log/rows/lz4_block log/rows/stored_jsonb base/util/c_functions
+		log/rows/catalog_values log/rows/compressed_value log/rows/lz4_block log/rows/stored_jsonb log/rows/geography base/util/c_functions
 		schema/common/ddl_record schema/definitions/definition_record base/catalog/table_checksum base/util/attempt
 		base/util/fixed_settings base/util/relation_cache base/util/relcache_callbacks base/util/compat base/util/compat_settings));
 $node->sql(<<"SQL");

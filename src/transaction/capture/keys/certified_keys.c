@@ -343,6 +343,16 @@ certified_keys_add_table_read(uint64 table_id, Oid relid)
 		(void) add_key(&reads, row_keys_table_hash(table_id), CERTIFIER_TABLE_READ, table_id, relid, InvalidOid);
 }
 
+/* Among the epochs, because the reads are dropped where SSI suffices. */
+void
+certified_keys_add_input_read(uint64 table_id, Oid relid, uint64 base)
+{
+	for (uint32 i = 0; i < epochs.count; i++)
+		if (epochs.keys[i].relid == relid && epochs.keys[i].base <= base)
+			return;
+	add_key(&epochs, row_keys_table_hash(table_id), CERTIFIER_TABLE_READ, table_id, relid, InvalidOid)->base = base;
+}
+
 bool
 certified_keys_have_reads(void)
 {

@@ -58,6 +58,9 @@ extern void certified_keys_add_table_lock(uint64 hash, CertifierMode mode, uint6
 extern void certified_keys_add_read(uint64 hash, uint64 table_id, Oid relid, Oid index);
 extern void certified_keys_add_table_read(uint64 table_id, Oid relid);
 
+/* At any isolation level: the write set can be applied only if this table is as it was at that index. */
+extern void certified_keys_add_input_read(uint64 table_id, Oid relid, uint64 base);
+
 extern bool certified_keys_have_reads(void);
 extern void certified_keys_forget_reads(void);	/* they need no certification */
 
