@@ -201,7 +201,10 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
         other_clusters.refuse_members(server, conninfo, others, given, report)
     is_independent = arguments.no_adopt and (arguments.writes == "any" if server.node_name is None
                                              else independent.has_own_clients(local))
-    if not arguments.all_databases and not is_independent:
+    if not (arguments.all_databases or arguments.no_adopt) and (server.node_name is None
+                                                                or cluster.capture_state(local) == "off"):
+        other_databases.refuse_to_leave_behind(server, local)
+    elif not arguments.all_databases and not is_independent:
         other_databases.warn_before_joins(server, local, report)
     password = _password(server, local, node, given, conninfo["user"], path, report)
     login = Login(conninfo["user"], local.database, password, access.needs_tls(conninfo),

@@ -11,7 +11,7 @@ from typing import Optional
 
 from ..base import files
 from ..base.db import Connection
-from ..base.errors import Failure
+from ..base.errors import Failure, Refused
 from ..base.report import Report
 from ..data.undo import Undo
 from ..membership import cluster as clusters
@@ -84,6 +84,12 @@ def local_in_instance(node: Connection) -> list[str]:
     return [name for name, in node.run(
         "SELECT datname FROM pg_database WHERE datname <> 'template0' AND datconnlimit <> -2"
         f" AND NOT {clusters.HAS_CLUSTERS_LABEL} ORDER BY datname")]
+
+
+def refuse_to_leave_behind(server: Server, local: Connection) -> None:
+    if found := names(server, local, local.database):
+        raise Refused(f"these databases would not be replicated, and would not fail over: {', '.join(found)}",
+                      "Add --all-databases, which needs single-primary mode, or move them to another server.")
 
 
 def warn_before_joins(server: Server, local: Connection, report: Report) -> None:

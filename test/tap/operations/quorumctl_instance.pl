@@ -46,7 +46,10 @@ $n2->ctl_is([ 'resync', $n2->server, 'n2', '--donor', 'n3' ], 0, qr//, 'the peer
 
 my ($m1, $m2) = map { Machine->new($_) } qw(m1 m2);
 @init = create_first($m1, $m2);
-$m1->ctl_is(\@init, 0, qr/not replicated, and do not fail over: shop/, 'init for one database');
+$m1->ctl_is(\@init, 3, qr/\AAssuming[^\n]*\n[^\n]*would not fail over: shop\n.*--all-databases/, 'init leaves no database behind, and takes no step');
+$m1->ctl_is([ @init, '--no-adopt' ], 0, qr/not replicated, and do not fail over: shop/, 'init for marked tables');
+$m1->ctl_is(\@init, 3, qr/would not fail over: shop/, 'a later adoption leaves no database behind either');
+$m1->sql('CALL quorum.adopt_database()');
 $m2->ctl_is([ $m2->join_through($m1) ], 0, qr/read-only/, 'a second node, with a copy of the other database');
 is_deeply($m1->ctl_is([ @init, '--all-databases', '--json' ], 0, qr/is not empty/, 'init --all-databases on the leader')->{local_databases},
 	['shop'], 'leaves local what the other node would lose');
