@@ -21,8 +21,6 @@ QUOTED_LISTS = ("search_path", "temp_tablespaces", "unix_socket_directories", *s
 # Each node lists here the stored changes that it has loaded (src/replica/config/config_files.c).
 RECEIVED = "quorumctl.stored_changes"
 
-FORMAT_WITH_DEFAULTS = 6  # LOG_FORMAT_STORED_DEFAULTS
-
 UTC_NAMES = ("utc", "uct", "gmt", "universal", "zulu", "greenwich")
 BOOLEANS = {"true": "on", "yes": "on", "on": "on", "false": "off", "no": "off", "off": "off"}
 
@@ -117,15 +115,12 @@ def _as_in_file(node: Connection, name: str, value: str) -> str:
 
 
 def _check_value(node: Connection, name: str, value: Optional[str]) -> None:
-    """Before version 1.4 of the extension, the function accepts every reset."""
-    if node.value("SELECT has_function_privilege(to_regprocedure('quorum.check_setting(text, text)'),"
-                  " 'EXECUTE')"):
+    if clusters.may_call(node, "quorum.check_setting"):
         node.run("SELECT quorum.check_setting(%s, %s)", name, value and _as_in_file(node, name, value))
     elif value is not None and name in settings.LIBRARY_LISTS and not (
             set(settings.split(value)) <= {"pg_quorum", *settings.split(node.setting(name))}):
         raise Refused(f"could not check that the libraries are installed on {node.label}",
-                      "That needs version 1.3 of the extension there, and a member of quorum_admin. "
-                      "Or use ALTER SYSTEM on one node at a time.")
+                      "That needs a member of quorum_admin. Or use ALTER SYSTEM on one node at a time.")
 
 
 def _reload(node: Connection) -> None:
@@ -244,7 +239,7 @@ def _warn_of_override(node: Connection, key: str, name: str, stored: Optional[st
 
 def _change_stored(cluster: Cluster, members: list[Row], name: str, value: Optional[str],
                    report: Report) -> Optional[Exit]:
-    """None if a node's extension is too old for that, or the database is not replicated as a whole."""
+    """None if the database is not replicated as a whole."""
     nodes = {}
     unreachable = []
     for member in members:
@@ -252,8 +247,6 @@ def _change_stored(cluster: Cluster, members: list[Row], name: str, value: Optio
             nodes[member["node_name"]] = cluster.connect(member)
         except Unreachable as failure:
             unreachable.append(failure)
-    if not all(node.value("SELECT to_regproc('quorum.check_config')") for node in nodes.values()):
-        return None
     if not any(map(clusters.replicates_database, nodes.values())):  # a witness cannot tell
         return None
 
@@ -299,9 +292,7 @@ def _change_stored(cluster: Cluster, members: list[Row], name: str, value: Optio
 
 def _change(cluster: Cluster, name: str, value: Optional[str], report: Report) -> Exit:
     members = _members_to_change(cluster, name, value, report)
-    is_default = settings.is_overridable(name) and (
-        clusters.status_of(cluster.entry).get("log_format") or 0) >= FORMAT_WITH_DEFAULTS
-    if (settings.is_shared(name) or is_default) and clusters.can_store_config(cluster.entry):
+    if (settings.is_shared(name) or settings.is_overridable(name)) and clusters.can_store_config(cluster.entry):
         if (code := _change_stored(cluster, members, name, value, report)) is not None:
             return code
     return _change_each(cluster, members, name, value, report)

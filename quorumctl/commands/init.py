@@ -111,8 +111,8 @@ def _admit_members(server: Server, local: Connection, login: Login, report: Repo
     if len(members) == 1:
         return
     if not cluster.can_store_config(local):
-        raise Refused("a member of the cluster runs a release older than 1.3",
-                      "Upgrade all nodes, and update the extension on them.")
+        raise Refused("this node cannot store login rules in the cluster",
+                      "That needs a quorum and a superuser.")
     nodes = [*map(cluster.address_of, members), *access.expected_peers(local, login.role)]
     nodes += loopback.aliases(cluster.address_of(own.member(own.entry_name)), nodes)
     access.store_logins(local, login, nodes, report)

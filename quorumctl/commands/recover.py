@@ -28,7 +28,6 @@ from . import join
 PLAN = "quorumctl.rejoin.conf"
 
 NOT_CONFIRMED = "quorum_not_confirmed"  # see src/api/cluster/force_new_cluster.c
-NOT_CONFIRMED_WORDS = "was not confirmed"  # up to release 1.4, that error has no name
 SETTLING_SECONDS = 10
 
 
@@ -129,7 +128,7 @@ class Recovery:
         try:
             best.node.run("SELECT quorum.force_new_cluster()")
         except Refused as refusal:
-            if refusal.name != NOT_CONFIRMED and NOT_CONFIRMED_WORDS not in str(refusal):
+            if refusal.name != NOT_CONFIRMED:
                 refusal.hint += " --survivor names another node."
                 # An interrupted recovery goes on in the server, and restarts the consensus worker.
                 if "stopped" in (best.status["role"], clusters.status_of(best.node)["role"]):
@@ -142,11 +141,10 @@ class Recovery:
         if best.accepted > best.chosen:
             losses.append(f"the true outcome of {best.accepted - best.chosen} undecided log entries, "
                           "which become final")
-        if best.node.value("SELECT to_regclass('quorum.subscriptions')"):
-            losses += [line for line, in best.node.run(
-                "SELECT DISTINCT 'the position of slot ' || slot_name FROM quorum.slots"
-                " WHERE kind = 'cluster' UNION SELECT 'the position of subscription ' || name"
-                " || ', which is disabled' FROM quorum.subscriptions")]
+        losses += [line for line, in best.node.run(
+            "SELECT DISTINCT 'the position of slot ' || slot_name FROM quorum.slots"
+            " WHERE kind = 'cluster' UNION SELECT 'the position of subscription ' || name"
+            " || ', which is disabled' FROM quorum.subscriptions")]
         losses.append("whatever the other nodes acknowledge from now on, if they are only cut off")
         self.report.result["may_be_lost"] = losses
         self.report.warn("\n".join([f"if {best.name} continues, this may be lost:",

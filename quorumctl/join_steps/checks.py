@@ -16,7 +16,6 @@ from .own_data import OwnData
 from .state import Data, deletion_hint
 
 MAX_MEMBERS = 16
-LOG_FORMAT_NEEDED = 4  # for quorum.hold_log() and quorum.promote_nodes()
 
 # See src/schema/databases/database_stage.c.
 OPEN_ADOPTION = """
@@ -29,7 +28,7 @@ class Checks(OwnData):
         arguments, data = self.arguments, self.server.data
         current = None if staging.is_begun(data) else self.server.node_name
         if current is not None and other_clusters.cluster_id(self.donor) != self.server.cluster_id:
-            other_clusters.refuse_live_voter(self.server, members)
+            other_clusters.refuse_live_voter(self.server)
             if arguments.rebuild:
                 self.report.warn(f'"{data}" belongs to node "{current}" of another cluster; '
                                  "if that cluster has lost its quorum, it may need this node")
@@ -80,13 +79,6 @@ class Checks(OwnData):
                 if not clusters.is_witness(local):
                     raise Refused(f'node "{self.name}" is a data node',
                                   "Omit --witness, or replace the node. " + deletion_hint("--rebuild"))
-        if found == Data.MEMBER:
-            needs_format = not arguments.learner and not self._is_voter(members)
-        else:
-            needs_format = not (arguments.learner and arguments.logical)
-        if needs_format and self.cluster.on_leader(clusters.status_of)["log_format"] < LOG_FORMAT_NEEDED:
-            raise Refused("a member of the cluster runs a release older than 1.2",
-                          "Upgrade all nodes, or call quorum.join_cluster().")
         if found != Data.MEMBER and self.login.all_databases:
             preflight.check_locales(self.donor)
         if found != Data.MEMBER and clusters.capture_state(self.donor) == "adopting":
@@ -208,6 +200,5 @@ class Checks(OwnData):
         conninfo = self._own_conninfo()
         access.check_login(self.server, conninfo)
         with self.server.connect(self.login.database) as local:
-            if local.value("SELECT to_regproc('quorum.check_join')"):  # since extension 1.4
-                clusters.retry(lambda: local.run("SELECT quorum.check_join(%s, %s, %s)", self.name,
-                                                 db.format_conninfo(conninfo), db.format_conninfo(self.via)))
+            clusters.retry(lambda: local.run("SELECT quorum.check_join(%s, %s, %s)", self.name,
+                                             db.format_conninfo(conninfo), db.format_conninfo(self.via)))

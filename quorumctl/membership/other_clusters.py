@@ -7,7 +7,7 @@ from typing import Iterator, Optional
 from ..auth import access
 from ..base import db
 from ..base.address import Address
-from ..base.db import Connection, Conninfo, Row
+from ..base.db import Connection, Conninfo
 from ..base.errors import Failure, Refused, Unreachable
 from ..base.report import Report
 from ..node.server import Server
@@ -63,13 +63,11 @@ def refuse_members(server: Server, conninfo: Conninfo, peers: list[Address],
 def cluster_id(node: Connection) -> Optional[int]:
     """Names and addresses prove nothing, because a set-up script gives the same ones again.
 
-    None before extension 1.2.  Before 1.4, also on a witness and for a role without quorum_admin.
+    None if this role may not ask.
     """
-    value = None
-    if clusters.may_call(node, "quorum.node_identity"):
-        value = node.value("SELECT cluster_id FROM quorum.node_identity()")
-    elif clusters.may_call(node, "quorum.log_lineage"):
-        value = node.value("SELECT cluster_id FROM quorum.log_lineage(0)")
+    if not clusters.may_call(node, "quorum.node_identity"):
+        return None
+    value = node.value("SELECT cluster_id FROM quorum.node_identity()")
     return None if value is None else int(value) % 2**64
 
 
@@ -81,7 +79,7 @@ def stored_members(server: Server) -> list[Conninfo]:
             for each in (role, access.other_role(role)) for peer in access.stored_addresses(server.passfile, each)]
 
 
-def _own_members(server: Server, foreign: list[Address]) -> Iterator[Connection]:
+def _own_members(server: Server) -> Iterator[Connection]:
     """This node, and the other members of its cluster that answer.  Refuses if none is known."""
     conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
     own = Address(conninfo.get("host") or conninfo.get("hostaddr") or "",
@@ -99,18 +97,15 @@ def _own_members(server: Server, foreign: list[Address]) -> Iterator[Connection]
                       "names no other member",
                       "Check --via. Start the server and run this command again. If that cluster no "
                       "longer exists, move the directory's files away.")
-    for peer in dict.fromkeys(each for each in peers if each not in foreign):
+    for peer in dict.fromkeys(peers):
         with contextlib.suppress(Failure), _connect(server, conninfo, peer) as node:
             if cluster_id(node) in (None, server.cluster_id):
                 yield node
 
 
-def refuse_live_voter(server: Server, members: list[Row]) -> None:
-    """For a data directory of another cluster than the one to join, which has these members."""
-    # Before extension 1.4 a witness does not name its cluster, but the one that it is linked with knows it.
-    witnesses = [clusters.address_of(member) for member in members
-                 if member["role"] == "witness" and member["reachable"]]
-    for node in _own_members(server, witnesses):
+def refuse_live_voter(server: Server) -> None:
+    """For a data directory of another cluster than the one to join."""
+    for node in _own_members(server):
         try:
             # During an election, no node has a quorum although a majority is running.
             is_needed = node.value(

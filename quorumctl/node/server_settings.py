@@ -64,7 +64,7 @@ def read(node: Connection, report: Report) -> dict[str, Setting]:
         found[name] = Setting(value, is_default, context, is_pending)
     if unknown:
         report.warn(f"could not read {', '.join(unknown)} or custom settings of {node.label}. "
-                    "That needs a superuser, or version 1.3 of the extension and pg_monitor.")
+                    "That needs a superuser or a member of pg_monitor.")
     return found
 
 

@@ -135,7 +135,7 @@ def listen_at(wanted: Settings, aliases: Iterable[Address]) -> None:
 
 
 def in_files(node: Connection) -> Optional[dict[str, str]]:
-    """None if this role cannot read them, because the extension is older than version 1.3."""
+    """None if this role cannot read them."""
     if node.value("SELECT has_table_privilege('pg_file_settings', 'SELECT')"
                   " AND has_function_privilege('pg_show_all_file_settings()', 'EXECUTE')"):
         return {name: value for name, value in node.run(
