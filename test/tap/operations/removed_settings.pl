@@ -52,7 +52,7 @@ is($n2->sql($LINES), 'quorum.foreign_key_actions quorum.independent', 'release 1
 $n2->sql('ALTER SYSTEM SET quorum.defer_read_barrier = off');
 upgrade($n2);
 $n2->sql('ALTER EXTENSION pg_quorum UPDATE');
-is($n2->sql(q{SELECT quorum.wants_vote(), current_setting('quorumctl.wants_vote', true)}), 't|',
+is($n2->sql(q{SELECT quorum.wants_vote(), count(*) FROM pg_file_settings WHERE name ~ 'wants_vote'}), 't|0',
 	'the learner keeps its wish to vote, but not as a setting');
 
 # IPC::Run has remembered the programs of release 1.5.

@@ -257,9 +257,10 @@ $cluster->join_node($s2, $s1);
 shows($s1, 'SELECT log_format >= 5 FROM quorum.status', 't', 'has the log format');
 $s1->refuses("marked tables: $_", $_, '55000', qr/only while the whole database/)
   foreach setting('app.a', 1), rule('a', 'local all a trust'), q{SELECT quorum.check_config('setting', 'app.a', '1')};
-ok(run_log([ 'quorumctl', 'config', '-d', $s1->peer_conninfo(user => $s1->sql('SELECT current_user')), 'lock_timeout', '7min' ]),
-	'quorumctl config uses ALTER SYSTEM');
-is($s2->sql('SHOW lock_timeout'), '7min', 'on each node');
+my @independent = ('quorumctl', 'config', '-d', $s1->peer_conninfo(user => $s1->sql('SELECT current_user')));
+command_fails_like([ @independent, 'lock_timeout', '7min' ], qr/each has its own value/, 'quorumctl config leaves their settings alone');
+ok(run_log([ @independent, 'quorum.commit_timeout', '7min' ]), "and uses ALTER SYSTEM for pg_quorum's");
+is($s2->sql('SHOW quorum.commit_timeout'), '7min', 'on each node');
 $s1->sql(q{CREATE ROLE only_here SUPERUSER; ALTER TABLE quorum.config_item OWNER TO only_here});
 $s1->sql(q{SELECT quorum.replicate('quorum.config_item')});
 $s1->sql(q{SET allow_system_table_mods = on; INSERT INTO quorum.config_item VALUES ('setting', 'app.planted', 'yes', 1, now())});

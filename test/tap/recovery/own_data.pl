@@ -72,7 +72,7 @@ is($node->sql('SELECT body, (SELECT count(*) FROM plans) FROM invoice'), $node->
 $leader->sql("SELECT quorum.remove_node('" . $node->name . "')", timeout => 60);
 QuorumCluster::wait_until('the removal', sub { $node->status('role') eq 'removed' });
 ctl_is(['recover'], 6, qr/rejoin_cluster/, 'recover recommends a rejoin');
-ctl_is([qw(recover --rebuild)], 3, qr/only this node has .*public\.invoice/, 'and does not rebuild the server');
+ctl_is([qw(recover --rebuild)], 3, qr/would delete the local data/, 'and does not rebuild the server');
 ctl_is([qw(recover --rebuild --delete-local-data)], 0, qr/is a voter/, 'until the option names the loss');
 is($node->sql(q{SELECT to_regclass('plans')}), '', 'the server is then a clone');
 $cluster->cleanup;
