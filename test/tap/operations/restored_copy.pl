@@ -1,5 +1,5 @@
-# A copy that was restored from a backup serves reads, and the cluster that is created from it has
-# the write mode of the original unless the caller names one.
+# A replicated database that was restored from a backup serves reads, and the cluster that is created
+# from it has the write mode of the original unless the caller names one.
 use strict;
 use warnings;
 use FindBin;
@@ -7,10 +7,10 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 
-my $cluster = QuorumCluster->new(nodes => 1);
+my $cluster = QuorumCluster->new(nodes => 1, database => 1);
 my ($original) = $cluster->nodes;
 $original->sql(q{CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1);
-	SELECT quorum.replicate('t'); SELECT quorum.set('greeting', '1')}, timeout => 60);
+	SELECT quorum.set('greeting', '1')}, timeout => 60);
 
 my $copies = 0;
 
