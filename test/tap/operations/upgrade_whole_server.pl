@@ -92,7 +92,7 @@ foreach my $pair ([ $n2, $n1 ], [ $n1, $n3 ])
 	switch_to($leader);
 	$follower->sql($_) foreach 'ALTER SYSTEM SET xmlbinary = hex', 'SELECT pg_reload_conf()';
 	wait_for($leader, q{SELECT concat_ws(' ', node_name, problem, detail) FROM quorum.problems},
-		$follower->name . ' settings_differ xmlbinary');
+		$follower->name . " settings_differ xmlbinary = 'hex' (leader: 'base64')");
 	$follower->sql($_) foreach 'ALTER SYSTEM RESET xmlbinary', 'SELECT pg_reload_conf()';
 }
 upgrade($n1);
