@@ -5,9 +5,7 @@
  * Runs in the client backend that executes quorum.replicate(), with the table locked against changes.  Must never build more than a chunk in
  * memory: the table may be of any size.
  *
- * Invariants
- *	 1. A chunk has at most CHUNK_ROWS rows, and is closed once it has its number of bytes: so it exceeds that by one row at most.
- *	 2. Of the entries before log format 3 one is under way at a time: this sender is slower than the log on purpose, so that others find room between.
+ * A chunk has at most CHUNK_ROWS rows, and exceeds CHUNK_BYTES by one row at most.
  *
  * Locks: the caller's SHARE ROW EXCLUSIVE on the table.  The apply worker on this node must need nothing of it meanwhile.
  */
@@ -37,30 +35,19 @@
 #include "transaction/capture/keys/certified_keys.h"
 
 #define CHUNK_ROWS 10000
-#define CHUNK_BYTES (1024 * 1024)
-#define CAPTURED_CHUNK_BYTES (64 * 1024)	/* others hold one in memory */
+#define CHUNK_BYTES (64 * 1024)	/* others hold one in memory */
 #define PROGRESS_INTERVAL_MS 1000
 
 typedef struct RowSender
 {
 	Relation	relation;
 	uint64		table_id;
-	bool		is_captured;	/* the chunks are changes of this transaction, not entries of their own */
 	uint64		sent_rows;
 	uint32		chunk_rows;
 	StringInfoData rows;		/* of the chunk that is being filled */
 	Deadline	next_report;
 	IndexCheck *indexes;
 } RowSender;
-
-/* Most of these entries depend on nothing that others could change: the table is not replicated yet. */
-static void
-propose_one(StringInfo payload, uint64 base, uint32 key_count)
-{
-	writeset_finish(payload, base, 0, 0, key_count, 1);
-	(void) gate_propose_detached(payload->data, payload->len);
-	pfree(payload->data);
-}
 
 /* Two nodes that replicate tables of one name at the same time: the second in the log is rejected. */
 static uint64
@@ -73,20 +60,6 @@ certified_name_hash(Relation relation)
 }
 
 void
-table_copy_send_definition(Relation relation, uint64 table_id, const char *definition, uint64 base)
-{
-	StringInfoData payload;
-
-	initStringInfo(&payload);
-	writeset_begin(&payload);
-	writeset_put_certified_key(&payload, certified_key_in_log(certified_name_hash(relation)),
-							   CERTIFIER_TABLE_EXCLUSIVE, 0);
-	writeset_put_table_create(&payload, table_id, get_namespace_name(RelationGetNamespace(relation)),
-							  RelationGetRelationName(relation), definition);
-	propose_one(&payload, base, 1);
-}
-
-void
 table_copy_send_forget(uint64 table_id)
 {
 	StringInfoData payload;
@@ -94,7 +67,8 @@ table_copy_send_forget(uint64 table_id)
 	initStringInfo(&payload);
 	writeset_begin(&payload);
 	writeset_put_table_forget(&payload, table_id);
-	propose_one(&payload, turn_applied_index(), 0);
+	writeset_finish(&payload, turn_applied_index(), 0, 0, 0, 1);
+	(void) gate_propose_detached(payload.data, payload.len);
 }
 
 static void
@@ -105,14 +79,9 @@ send_chunk(RowSender *sender)
 	if (sender->chunk_rows == 0)
 		return;
 	initStringInfo(&payload);
-	if (!sender->is_captured)
-		writeset_begin(&payload);
 	writeset_put_table_rows(&payload, sender->table_id, sender->chunk_rows);
 	appendBinaryStringInfo(&payload, sender->rows.data, sender->rows.len);
-	if (sender->is_captured)
-		capture_add_rows(payload.data, payload.len);
-	else
-		propose_one(&payload, turn_applied_index(), 0);
+	capture_add_rows(payload.data, payload.len);
 	sender->sent_rows += sender->chunk_rows;
 	progress_note(sender->sent_rows);
 	sender->chunk_rows = 0;
@@ -145,17 +114,17 @@ add_row(void *context, TupleTableSlot *slot)
 	index_check_row(sender->indexes, slot);
 	writeset_put_new_row(&sender->rows, sender->relation, slot, NULL);
 	sender->chunk_rows++;
-	if (sender->chunk_rows < CHUNK_ROWS && sender->rows.len < (sender->is_captured ? CAPTURED_CHUNK_BYTES : CHUNK_BYTES))
+	if (sender->chunk_rows < CHUNK_ROWS && sender->rows.len < CHUNK_BYTES)
 		return true;
 	send_chunk(sender);
 	report_progress(sender);
 	return true;
 }
 
-static uint64
-send_rows(Relation relation, uint64 table_id, bool is_captured)
+uint64
+table_copy_capture_rows(Relation relation, uint64 table_id)
 {
-	RowSender	sender = {.relation = relation, .table_id = table_id, .is_captured = is_captured,
+	RowSender	sender = {.relation = relation, .table_id = table_id,
 	.next_report = deadline_in_ms(PROGRESS_INTERVAL_MS)};
 
 	progress_begin(LONG_REPLICATE, RelationGetRelid(relation), (uint64) Max(relation->rd_rel->reltuples, 0));
@@ -169,24 +138,10 @@ send_rows(Relation relation, uint64 table_id, bool is_captured)
 	return sender.sent_rows;
 }
 
-uint64
-table_copy_send_rows(Relation relation, uint64 table_id)
-{
-	return send_rows(relation, table_id, false);
-}
-
-/* ---- as changes of the caller's transaction ---- */
-
 void
 table_copy_reserve_name(Relation relation, uint64 table_id)
 {
 	capture_reserve_name(certified_name_hash(relation), table_id, RelationGetRelid(relation));
-}
-
-uint64
-table_copy_capture_rows(Relation relation, uint64 table_id)
-{
-	return send_rows(relation, table_id, true);
 }
 
 uint64
@@ -199,7 +154,7 @@ table_copy_capture(Relation relation, uint64 table_id, const char *definition)
 							  definition);
 	capture_add_control(control.data, control.len, table_id, RelationGetRelid(relation));
 	pfree(control.data);
-	return send_rows(relation, table_id, true);
+	return table_copy_capture_rows(relation, table_id);
 }
 
 void

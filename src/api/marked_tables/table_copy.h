@@ -12,27 +12,18 @@
 #include "log/entries/marking.h"
 
 /*
- * From log format 3 on all of it belongs to the caller's transaction: definition and rows are changes of that, and nothing is sent before it commits.  The name
+ * All of it belongs to the caller's transaction: definition and rows are changes of that, and nothing is sent before it commits.  The name
  * was reserved before it was looked whether it is free.  Returns the number of rows that a snapshot taken now sees.  Tells its progress.
  */
 extern void table_copy_reserve_name(Relation relation, uint64 table_id);
 extern uint64 table_copy_capture(Relation relation, uint64 table_id, const char *definition);
 extern uint64 table_copy_capture_rows(Relation relation, uint64 table_id);	/* alone: the others have the definition otherwise */
 
-/* From LOG_FORMAT_MARKING on, in place of the definitions.  Each table's rows and activation must follow. */
+/* In place of the definitions.  Each table's rows and activation must follow. */
 extern void table_copy_capture_marking(const Marking *marking);
 
 /* From the commit of the caller's transaction on it is replicated, here and, by its write set, on every other node. */
 extern void table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count);
-
-/*
- * Before that, in entries of their own.  Each of them proposes entries of their own and waits until this node has applied them; interruptible, and an error leaves what was
- * sent so far in the log: the table then stays in state copying until it is replicated again or unreplicated.
- */
-extern void table_copy_send_definition(Relation relation, uint64 table_id, const char *definition, uint64 base);
-
-/* The rows that a snapshot taken now sees, in chunks; returns their number.  Tells its progress. */
-extern uint64 table_copy_send_rows(Relation relation, uint64 table_id);
 
 /* Undoes what an interrupted replicate() left. */
 extern void table_copy_send_forget(uint64 table_id);

@@ -462,7 +462,7 @@ put_text(StringInfo buffer, ColumnCodec *column, Datum value)
 	char	   *sent = OutputFunctionCall(&column->write, value);
 	uint8		format = WRITESET_COLUMN_TEXT;
 
-	if (column->type == XMLOID && log_format_in_force() >= LOG_FORMAT_STORED_XML)
+	if (column->type == XMLOID)
 	{
 		char	   *stored = TextDatumGetCString(value);
 
@@ -538,7 +538,6 @@ put_compressed(StringInfo buffer, Relation relation, ColumnCodec *column, TupleT
 	bool		is_sent = true;
 
 	if (!column->sends_compressed || slot->tts_isnull[i] ||
-		log_format_in_force() < LOG_FORMAT_COMPRESSED_VALUES ||
 		(compressed = compressed_value_fetch(slot->tts_values[i])) == NULL)
 		return false;
 
@@ -661,8 +660,7 @@ writeset_put_new_row(StringInfo buffer, Relation relation, TupleTableSlot *slot,
 	if (names_objects)
 		object_names_check(relation, slot, old_slot);
 	codec = get_codec(relation);
-	put_row(buffer, relation, codec, slot, true,
-			log_format_in_force() >= LOG_FORMAT_UNCHANGED_COLUMNS ? old_slot : NULL);
+	put_row(buffer, relation, codec, slot, true, old_slot);
 	put_codec(codec);
 }
 

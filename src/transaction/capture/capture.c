@@ -36,7 +36,6 @@
 #include "base/catalog/suspended_tables.h"
 #include "base/node/commit_token.h"
 #include "base/node/config.h"
-#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
@@ -74,9 +73,7 @@ PG_FUNCTION_INFO_V1(quorum_capture_truncate);
 #define INITIAL_MARKS 8
 #define NOT_REPLICATED 0		/* no table has this number */
 #define STATEMENT_OPEN PG_UINT32_MAX	/* places_before of a change whose statement has not ended */
-#define MOST_BYTES_IN_MEMORY LOG_ENTRY_MAX_BYTES	/* from log format 3 on */
-#define RELEASED_LIMIT_KB (16 * 1024)	/* of a transaction, by default, as long as it is one entry of the log */
-#define RELEASED_MOST_KB (64 * 1024)	/* … and at most */
+#define MOST_BYTES_IN_MEMORY LOG_ENTRY_MAX_BYTES
 
 /* State at the first change within a subtransaction. */
 typedef struct SavepointMark
@@ -260,15 +257,6 @@ capture_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent
 
 /* ---- putting changes in ---- */
 
-/* 0: none. */
-static uint64
-size_limit_kb(bool in_pieces)
-{
-	if (in_pieces)
-		return (uint64) quorum_max_transaction_kb;
-	return quorum_max_transaction_kb == 0 ? RELEASED_LIMIT_KB : Min(quorum_max_transaction_kb, RELEASED_MOST_KB);
-}
-
 static void
 check_size(uint64 limit_kb, uint64 length)
 {
@@ -277,9 +265,8 @@ check_size(uint64 limit_kb, uint64 length)
 	ereport(ERROR,
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 			 errmsg("transaction is too large to be replicated"),
-			 errdetail("The write set exceeds " UINT64_FORMAT " kB; %s " UINT64_FORMAT " kB.", length / 1024,
-					   limit_kb == (uint64) quorum_max_transaction_kb ? "quorum.max_transaction_size is" :
-					   "until all members run this release the limit is", limit_kb),
+			 errdetail("The write set exceeds " UINT64_FORMAT " kB; quorum.max_transaction_size is "
+					   UINT64_FORMAT " kB.", length / 1024, limit_kb),
 			 errhint("Split it into smaller transactions, or raise the limit.")));
 }
 
@@ -288,12 +275,11 @@ static void
 end_change(uint32 places_before)
 {
 	bool		joins = changing_statements <= 1 && !write_set.has_gaps;
-	bool		in_pieces = log_format_in_force() >= LOG_FORMAT_CHUNKS;
 
 	write_set.is_mixed |= !joins;
 	change_store_end_change(joins ? 0 : places_before, joins);
-	check_size(size_limit_kb(in_pieces), change_store_length());
-	if (in_pieces && change_store_length() > MOST_BYTES_IN_MEMORY)
+	check_size((uint64) quorum_max_transaction_kb, change_store_length());
+	if (change_store_length() > MOST_BYTES_IN_MEMORY)
 		change_store_move_to_file();
 }
 
@@ -472,7 +458,7 @@ id_of_table(Relation relation)
 static void
 check_room(Relation relation, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
-	uint64		limit_kb = size_limit_kb(log_format_in_force() >= LOG_FORMAT_CHUNKS);
+	uint64		limit_kb = (uint64) quorum_max_transaction_kb;
 	uint64		length;
 
 	if (limit_kb == 0)
@@ -929,7 +915,7 @@ capture_inserted_table_count(void)
 static bool
 rows_carry_cycling_sequences(void)
 {
-	return !writer_is_single_primary() || write_set.makes_table || log_format_in_force() < LOG_FORMAT_SEQUENCE_MOVES;
+	return !writer_is_single_primary() || write_set.makes_table;
 }
 
 List *

@@ -55,7 +55,6 @@
 #define MOST_LOCKS 12288
 #define FEW_LOCKS 32			/* the limit where table keys cause no conflicts */
 #define MOST_READS 4096
-#define RELEASED_MOST_KEYS 32768	/* of each, before log format 3 bounds an entry */
 
 /* See gather_names(). */
 #define DATABASE_NAMES_KEY UINT64CONST(0x6E616D6573303032)
@@ -86,18 +85,6 @@ static uint64 name_base = 0;
 /* Whether a role is among those names.  Rolling back to a savepoint does not clear these. */
 static bool names_role = false;
 static bool changes_role = false;
-
-static uint32
-most_locks(void)
-{
-	return log_format_in_force() >= LOG_FORMAT_CHUNKS ? MOST_LOCKS : RELEASED_MOST_KEYS;
-}
-
-static uint32
-most_reads(void)
-{
-	return log_format_in_force() >= LOG_FORMAT_CHUNKS ? MOST_READS : RELEASED_MOST_KEYS;
-}
 
 static CertifiedKey *
 append_key(KeyList *list)
@@ -236,7 +223,7 @@ static void
 merge_locks_of_tables(void)
 {
 	int			count;
-	TableRows  *tables = choose_whole_tables(most_locks(), &count);
+	TableRows  *tables = choose_whole_tables(MOST_LOCKS, &count);
 	uint32		kept = 0;
 
 	for (uint32 i = 0; i < locks.count; i++)
@@ -259,7 +246,7 @@ merge_locks_of_tables(void)
 	if (tables != NULL)
 		pfree(tables);
 	locks.count = kept;
-	merge_at_count = Max(2 * most_locks(), 2 * kept);
+	merge_at_count = Max(2 * MOST_LOCKS, 2 * kept);
 }
 
 void
@@ -274,7 +261,7 @@ certified_keys_add_versioned_lock(uint64 hash, CertifierMode mode, uint64 table_
 {
 	CertifiedKey *key;
 
-	if (locks.count >= Max(merge_at_count, 2 * most_locks()))
+	if (locks.count >= Max(merge_at_count, 2 * MOST_LOCKS))
 		merge_locks_of_tables();
 	if (OidIsValid(index))
 		certified_keys_note_table(relid);	/* whoever locks a row has its table among the keys: certification counts on it */
@@ -330,7 +317,7 @@ certified_keys_add_read(uint64 hash, uint64 table_id, Oid relid, Oid index)
 {
 	if (reads.count > 0 && reads.keys[reads.count - 1].hash == hash)
 		return;
-	if (reads.count >= most_reads())
+	if (reads.count >= MOST_READS)
 		certified_keys_add_table_read(table_id, relid);
 	else
 		(void) add_key(&reads, hash, CERTIFIER_READ, table_id, relid, index);
@@ -578,7 +565,7 @@ static void
 gather_locks(void)
 {
 	int			count;
-	uint32		most = locks.count > FEW_LOCKS && table_keys_suffice() ? FEW_LOCKS : most_locks();
+	uint32		most = locks.count > FEW_LOCKS && table_keys_suffice() ? FEW_LOCKS : MOST_LOCKS;
 	TableRows  *tables = choose_whole_tables(most, &count);
 
 	for (uint32 i = 0; i < locks.count; i++)
@@ -711,18 +698,14 @@ add_names_key(uint64 hash, CertifierMode mode)
 static void
 gather_names(void)
 {
-	/*
-	 * Release 1.3 writes only the key for all names.  In single-primary mode that does not matter: a
-	 * change from another node belongs to another leader term, which fails this transaction anyway.
-	 * Only that mode has several databases.
-	 */
-	if (name_level != 0 && writer_is_single_primary() && log_format_in_force() >= LOG_FORMAT_NAME_READS)
+	/* Only single-primary mode has several databases. */
+	if (name_level != 0 && writer_is_single_primary())
 	{
 		add_names_key(DATABASE_NAMES_KEY, CERTIFIER_NAME_READ);
 		if (names_role)
 			add_names_key(ROLE_NAMES_KEY, CERTIFIER_NAME_READ);
 	}
-	else if (name_level != 0 && log_format_in_force() >= LOG_FORMAT_NAMES_KEY)
+	else if (name_level != 0)
 		add_names_key(CERTIFIER_NAMES_KEY, CERTIFIER_TABLE_READ);
 
 	if (name_change_level == 0)
@@ -814,7 +797,7 @@ certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base)
 Size
 certified_keys_most_bytes(void)
 {
-	return (Size) (Min(locks.count, most_locks()) + 2 * reads.count + noted_tables.count + epochs.count) * CERTIFIER_KEY_BYTES;
+	return (Size) (Min(locks.count, MOST_LOCKS) + 2 * reads.count + noted_tables.count + epochs.count) * CERTIFIER_KEY_BYTES;
 }
 
 /* The bits of a version only look so: they conflict with other nodes' alone. */
