@@ -389,7 +389,8 @@ class Heal:
                     raise Refused(f'another server has the address of node "{name}"', "Shut down this copy.")
 
             # The first learner of a cluster gets its vote when a second one joins.
-            awaits_vote = sum(member["is_voter"] for member in members) == 1 and (server.data / voters.WANTS_VOTE).exists()
+            awaits_vote = (sum(member["is_voter"] for member in members) == 1
+                           and (server.data / voters.WANTS_VOTE).exists())
             entry_fails = _entry_fails(local)
             last_resync = server.data / LAST_RESYNC
             is_witness = clusters.is_witness(local)
