@@ -48,7 +48,7 @@ class MembershipSteps(JoinState):
                 local.run_watched(lambda: clusters.show_progress(watcher, self.report), *self._join_call(conninfo))
             except Failure as failure:
                 if self._is_independent:
-                    failure.hint = failure.hint.replace("quorum.join_cluster(..., keep_rows => true)", "--overwrite")
+                    failure.hint = failure.hint.replace("quorum.join_cluster(..., overwrite => true)", "--overwrite")
                 if self.server.node_name is not None:
                     if isinstance(failure, Unreachable):
                         return False

@@ -138,7 +138,7 @@ check_schemas(PeerConnection *leader)
 					 errmsg("this database is not empty, and the cluster replicates one as a whole") :
 					 errmsg("local schema \"%s\" conflicts with a replicated schema", schemas->rows[i][0]),
 					 errdetail("Existing objects include: %s.", contents),
-					 errhint("Drop the local objects. Alternatively, quorum.join_cluster(..., keep_rows "
+					 errhint("Drop the local objects. Alternatively, quorum.join_cluster(..., overwrite "
 							 "=> true) keeps the rows that match the cluster's and DELETES everything "
 							 "else.")));
 	}
@@ -158,7 +158,7 @@ check_large_objects(PeerConnection *leader)
 				 errmsg("this database has large objects, and the cluster replicates its own"),
 				 errdetail("Existing objects include large object %u.", object),
 				 errhint("Unlink the local large objects. Alternatively, quorum.join_cluster(..., "
-						 "keep_rows => true) DELETES them.")));
+						 "overwrite => true) DELETES them.")));
 }
 
 /*
@@ -167,7 +167,7 @@ check_large_objects(PeerConnection *leader)
  * and that sync must reach at least the leader's current position.
  */
 static void
-begin_with_copy(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
+begin_with_copy(PeerConnection *leader, bool overwrite, RowsToKeep *rows)
 {
 	PeerResult *tables = peer_query(leader,
 									"SELECT greatest(p.applied_index, (SELECT max(log_index) "
@@ -181,7 +181,7 @@ begin_with_copy(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 	if (tables->row_count == 0)
 		return;
 	rows->index = strtou64(tables->rows[0][0], NULL, 10);
-	if (!keep_rows)
+	if (!overwrite)
 		return;
 	rows->table_ids = repalloc(rows->table_ids, (rows->table_count + tables->row_count) * sizeof(uint64));
 	for (int i = 0; i < tables->row_count; i++)
@@ -226,7 +226,7 @@ check_common_tables(PeerConnection *leader)
  * writing to those tables on the copy.
  */
 static bool
-lacks_replicated_schema(PeerConnection *leader, bool keep_rows)
+lacks_replicated_schema(PeerConnection *leader, bool overwrite)
 {
 	PeerResult *schemas = peer_query(leader, "SELECT schema_name FROM quorum.replicated_schema", 0, NULL);
 	bool		lacks = false;
@@ -241,13 +241,13 @@ lacks_replicated_schema(PeerConnection *leader, bool keep_rows)
 								 1, &type, &value) != NULL)
 			continue;
 		lacks = true;
-		if (!keep_rows && internal_query_value(schema_contents_query, 1, &type, &value) != NULL)
+		if (!overwrite && internal_query_value(schema_contents_query, 1, &type, &value) != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 name[0] == '\0' ? errmsg("this copy was taken before the database was replicated") :
 					 errmsg("this copy was taken before schema \"%s\" was replicated", name),
 					 errdetail("The log does not lead from this copy to the cluster's tables."),
-					 errhint("Take a new copy. Alternatively, quorum.join_cluster(..., keep_rows => true) "
+					 errhint("Take a new copy. Alternatively, quorum.join_cluster(..., overwrite => true) "
 							 "keeps the rows that match the cluster's and DELETES everything else.")));
 	}
 	return lacks;
@@ -263,18 +263,17 @@ refuse_table(const char *schema_name, const char *table_name, const char *reason
 			 errhint("Rename the local table, or drop it if you do not need its rows.")));
 }
 
-/* The local rows will be replaced by the cluster's, which the caller must allow with keep_rows. */
+/* The local rows will be replaced by the cluster's, which the caller must allow with overwrite. */
 static void
-check_table_with_rows(const char *schema_name, const char *table_name, bool is_active, bool keep_rows)
+check_table_with_rows(const char *schema_name, const char *table_name, bool is_active, bool overwrite)
 {
-	if (!keep_rows)
+	if (!overwrite)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("local table \"%s.%s\" conflicts with a replicated table", schema_name, table_name),
 				 errdetail("The local table has rows."),
 				 errhint("Drop, rename or empty the local table. Alternatively, quorum.join_cluster(..., "
-						 "keep_rows => true) keeps the rows that match the cluster's and DELETES all "
-						 "others.")));
+						 "overwrite => true) sets its rows aside, and takes the cluster's.")));
 	if (!is_active)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -380,7 +379,7 @@ static const char extra_parts_query[] =
 	"  WHERE (classid, objid, refobjid) = (class, id, $1)"
 	"  AND strpos(E'\\n' || $3, format(E'\\ncolumn %I ', attname)) = 0) ORDER BY 2";
 
-/* Altering the table drops them.  keep_rows gives up only rows, so the cluster must have had them too. */
+/* Altering the table drops them.  overwrite gives up only rows, so the cluster must have had them too. */
 static void
 refuse_own_constraints(PeerConnection *leader, const IncomingTable *table, const char *table_id)
 {
@@ -542,7 +541,7 @@ index_after_changed_tables(PeerConnection *leader)
  * the leader's tables.
  */
 static void
-check_tables_of_cluster(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
+check_tables_of_cluster(PeerConnection *leader, bool overwrite, RowsToKeep *rows)
 {
 	const char *history = history_there(leader);
 
@@ -572,9 +571,9 @@ check_tables_of_cluster(PeerConnection *leader, bool keep_rows, RowsToKeep *rows
 		reason = table_unfit_reason(table->schema_name, table->table_name, table->shape, &has_rows);
 		if (reason == NULL)
 			reason = differs_reason(leader, table, table_id, &missing);
-		if (keep_rows && is_active && is_former_copy(table, table_id))
+		if (overwrite && is_active && is_former_copy(table, table_id))
 			has_rows = has_former_copies = true;
-		else if (reason != NULL && keep_rows && is_active && may_be_older_version(leader, table, table_id))
+		else if (reason != NULL && overwrite && is_active && may_be_older_version(leader, table, table_id))
 		{
 			refuse_own_constraints(leader, table, table_id);
 
@@ -589,7 +588,7 @@ check_tables_of_cluster(PeerConnection *leader, bool keep_rows, RowsToKeep *rows
 		}
 		if (!has_rows)
 			continue;
-		check_table_with_rows(table->schema_name, table->table_name, is_active, keep_rows);
+		check_table_with_rows(table->schema_name, table->table_name, is_active, overwrite);
 		rows->index = strtou64(tables->rows[i][2], NULL, 10);
 		rows->table_ids[rows->table_count++] = (uint64) strtoi64(table_id, NULL, 10);
 	}
@@ -600,7 +599,7 @@ check_tables_of_cluster(PeerConnection *leader, bool keep_rows, RowsToKeep *rows
 }
 
 bool
-check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
+check_before_join(PeerConnection *leader, bool overwrite, RowsToKeep *rows)
 {
 	bool		is_new = !database_has_remains();
 	bool		has_lineage;
@@ -613,17 +612,17 @@ check_before_join(PeerConnection *leader, bool keep_rows, RowsToKeep *rows)
 	if (!is_new && !has_lineage)
 		check_common_tables(leader);
 	if (!is_new)
-		needs_copy = lacks_replicated_schema(leader, keep_rows) || physical_copy_position() == 0;
+		needs_copy = lacks_replicated_schema(leader, overwrite) || physical_copy_position() == 0;
 	check_packages(leader);
-	if (is_new && !keep_rows)
+	if (is_new && !overwrite)
 	{
 		check_schemas(leader);
 		check_large_objects(leader);
 	}
 	if (!RecoveryInProgress())	/* a standby cannot try to create tables */
-		check_tables_of_cluster(leader, keep_rows, rows);
+		check_tables_of_cluster(leader, overwrite, rows);
 	if (needs_copy)
-		begin_with_copy(leader, keep_rows, rows);
+		begin_with_copy(leader, overwrite, rows);
 	if (is_new && rows->index == 0)
 		rows->index = index_after_changed_tables(leader);
 	return has_lineage;

@@ -157,7 +157,7 @@ SQL
 my $before = $victim->sql('SELECT count(*) FROM main');
 my $unasked = $victim->query(join_call($victim, $helper), timeout => 60);
 is($unasked->{sqlstate}, '55000', 'a table with rows is refused unless the caller says that its rows may go');
-like($unasked->{stderr}, qr/HINT: .* quorum\.join_cluster\(\.\.\., keep_rows => true\) keeps the rows .* and DELETES all others/, 'the HINT names what does it, and its price');
+like($unasked->{stderr}, qr/HINT: .* quorum\.join_cluster\(\.\.\., overwrite => true\) sets its rows aside/, 'the HINT names the option');
 $victim->sql('CREATE TABLE aside AS TABLE several; ALTER TABLE several ADD COLUMN more int');
 my $other_shape = $victim->query(join_call($victim, $helper, ', overwrite => true'), timeout => 60);
 is($other_shape->{sqlstate}, '55000', 'a table of another shape is refused even so, if the cluster has never changed one');

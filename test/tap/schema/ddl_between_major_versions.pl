@@ -50,7 +50,7 @@ sub mark_and_alter
 	$replica->sql('SELECT quorum.wait_for(' . $origin->status('chosen_index') . ')');
 	is($replica->sql(q{SELECT marked, (SELECT count(*) FROM pg_attribute WHERE attrelid = marked.tableoid AND attnum > 0
 		AND attnotnull) FROM marked}), '(1,2,3)|3', "$name: a marked table keeps its NOT NULL columns");
-	$origin->sql('DROP TABLE marked CASCADE');
+	$origin->sql('TRUNCATE marked; DROP TABLE marked CASCADE');
 	return;
 }
 

@@ -75,7 +75,7 @@ $n4->sql('DROP EXTENSION hstore');
 $n4->sql(q{DELETE FROM t WHERE id <= 10; INSERT INTO t VALUES (1000, 'own'); CREATE TABLE own (i int)});
 my $in_the_way = $n4->query(sprintf(q{SELECT quorum.join_cluster('n4', '%s', via => '%s')}, $n4->peer_conninfo, $leader->peer_conninfo(user => 'quorum_operator')));
 is($in_the_way->{sqlstate}, '55000', 'what it has is not deleted unasked');
-like($in_the_way->{stderr}, qr/HINT:.*keep_rows => true/, 'and it is told how rows are kept');
+like($in_the_way->{stderr}, qr/HINT:.*overwrite => true/, 'and it is told how rows are kept');
 $n4->sql('DROP TABLE own');
 like(joins($n4, $leader, ', overwrite => true'), qr/90 rows kept, 10 copied, 1 deleted/, 'rows that are the same are kept');
 $cluster->assert_same_digest('t');

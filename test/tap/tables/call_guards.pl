@@ -178,7 +178,7 @@ Guards::check($outsider,
 	[ 'a second line for the password file', "$init user=new', E'a\\n*:*:*:*:b')", '22023', qr/line break/ ],
 	[ 'a password for all roles', "$init user=*', 'new')", '22023', qr/or be "\*"/ ],
 	[ 'a join with another table of that name', "CREATE TABLE t (id int PRIMARY KEY, v int); $join", '55000', qr/local table "public.t"/ ],
-	[ 'a join with rows of its own', "ALTER TABLE t ALTER v TYPE text; INSERT INTO t VALUES (7); $join", '55000', qr/keep_rows/ ],
+	[ 'a join with rows of its own', "ALTER TABLE t ALTER v TYPE text; INSERT INTO t VALUES (7); $join", '55000', qr/overwrite/ ],
 	[ 'a join with a schema of its own', "DROP TABLE t; CREATE SCHEMA shared CREATE TABLE mine (); $join", '55000', qr/local schema "shared"/ ]);
 
 # ---- a subscription that moves to the next leader
