@@ -221,7 +221,7 @@ refuse_data(const char *name, const Copy *own, const Copy *other)
 			 errdetail_internal("%s", describe_contents(other)),
 			 errhint("%s If that node has the current data, switch over to it and repeat the call there. "
 					 "Otherwise rename the database on that node. quorum.replicate_instance(overwrite => true) "
-					 "instead DELETES the other nodes' copies of all databases that it replicates.",
+					 "instead renames the other nodes' copies of all databases, with the suffix \"_local\".",
 					 describe_copies(own, other))));
 }
 
@@ -241,7 +241,7 @@ compare_ranks(const ListCell *one, const ListCell *other)
 /* ---- the decision ---- */
 
 List *
-other_copies_to_discard(const char *name, bool may_discard)
+other_copies_to_discard(const char *name, bool overwrite)
 {
 	List	   *with_data = NIL;
 	List	   *nodes = NIL;
@@ -256,7 +256,7 @@ other_copies_to_discard(const char *name, bool may_discard)
 
 		if (may_have_data(copy))
 			with_data = lappend(with_data, copy);
-		else if (copy->is_empty || may_discard)
+		else if (copy->is_empty)
 			nodes = lappend_int(nodes, (int) copy->node_id);
 	}
 	if (with_data == NIL)
@@ -277,9 +277,7 @@ other_copies_to_discard(const char *name, bool may_discard)
 			if (other->is_reachable || own->is_read_only)
 				refuse_stale(name, own, other);
 		}
-		else if (may_discard)
-			nodes = lappend_int(nodes, (int) other->node_id);
-		else if (other->is_reachable && kept == NULL)
+		else if (!overwrite && other->is_reachable && kept == NULL)
 			kept = other;
 	}
 

@@ -13,11 +13,10 @@
 
 /*
  * Returns the IDs (int) of the nodes that may drop their database of that name: those on which it is
- * empty, and with may_discard also the others.  A node that is not listed keeps it under another name.
- * Raises 55000 if a node has data there that it may not discard, and, even with may_discard, if that
- * data may be newer than this node's.
+ * empty.  A node that is not listed keeps it under another name.  Raises 55000 if a node has data
+ * there; with overwrite, only if that data may be newer than this node's.
  */
-extern List *other_copies_to_discard(const char *name, bool may_discard);
+extern List *other_copies_to_discard(const char *name, bool overwrite);
 
 /* A job (schema/databases/database_job.h) that raises 55000 unless its database is empty. */
 extern void other_copy_check_empty(void);

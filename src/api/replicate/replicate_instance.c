@@ -60,7 +60,7 @@ typedef struct Adoption
 {
 	Oid			database;
 	NameData	name;			/* under which the other nodes were examined */
-	bool		may_discard;
+	bool		overwrite;
 	bool		has_extension;
 	int			discarding_count;
 	uint32		discarding_nodes[QUORUM_MAX_MEMBERS];
@@ -77,7 +77,7 @@ begin_instance(void)
 	adopt_prepare_tables();
 	worker_begin_transaction();
 	if (!database_capture_is_complete())
-		replicate_database(JOB->may_discard);
+		replicate_database(JOB->overwrite);
 	worker_commit_transaction();
 
 	worker_begin_transaction();
@@ -161,8 +161,6 @@ end_adoption(void)
 				 errmsg("the adoption of the database was canceled")));
 	replicate_database(true);	/* the other nodes' copies are new */
 	record.tag = own_database_tag();
-	if (JOB->may_discard)
-		record.options = list_make2("discard", "true");
 	for (int i = 0; i < JOB->discarding_count; i++)
 		record.discarding_nodes = lappend_int(record.discarding_nodes, (int) JOB->discarding_nodes[i]);
 	database_change(&record);
@@ -221,7 +219,7 @@ adopt(void *argument)
 	Adoption   *adoption = argument;
 	ListCell   *cell;
 
-	foreach(cell, other_copies_to_discard(NameStr(adoption->name), adoption->may_discard))
+	foreach(cell, other_copies_to_discard(NameStr(adoption->name), adoption->overwrite))
 		adoption->discarding_nodes[adoption->discarding_count++] = (uint32) lfirst_int(cell);
 	run(adoption->database, remove_old_state, adoption);
 	run(adoption->database, database_extension_prepare, adoption);
@@ -242,9 +240,9 @@ add_row(ReturnSetInfo *result, const char *name, const char *problem)
 
 /* Returns why the database stays local, or NULL. */
 static const char *
-replicate_one(const char *name, bool may_discard)
+replicate_one(const char *name, bool overwrite)
 {
-	Adoption	adoption = {.database = get_database_oid(name, true), .may_discard = may_discard};
+	Adoption	adoption = {.database = get_database_oid(name, true), .overwrite = overwrite};
 	ErrorData  *error;
 
 	/* Where this node has only received an empty copy, settle() gives the name back or frees it. */
@@ -309,14 +307,14 @@ Datum
 quorum_replicate_instance(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	bool		may_discard = !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
+	bool		overwrite = !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
 	List	   *candidates;
 
 	check_caller();
 	InitMaterializedSRF(fcinfo, 0);
 	(void) instance_lock_adoptions(true);
 	upkeep_request_at_end();
-	run(InvalidOid, begin_instance, &(Adoption) {.may_discard = may_discard});
+	run(InvalidOid, begin_instance, &(Adoption) {.overwrite = overwrite});
 	add_row(result, quorum_database, NULL);
 	candidates = schema_query_texts(candidates_query, InvalidOid);
 	for (int i = 0; i < list_length(candidates); i += 2)
@@ -324,7 +322,7 @@ quorum_replicate_instance(PG_FUNCTION_ARGS)
 		const char *name = list_nth(candidates, i);
 
 		if (((char *) list_nth(candidates, i + 1))[0] == 't' || is_replicated(get_database_oid(name, true)))
-			add_row(result, name, replicate_one(name, may_discard));
+			add_row(result, name, replicate_one(name, overwrite));
 		else
 		{
 			ereport(WARNING, (errmsg("database \"%s\" stays local: it does not accept connections", name)));

@@ -40,7 +40,7 @@ typedef struct DatabaseRecord
 	const char *name;
 	List	   *options;		/* char *: name, value, ... */
 
-	/* int: they drop the database that had the name, if it is empty or with the option "discard" */
+	/* int: they drop the database that had the name, if it is empty or, up to 1.5, with the option "discard" */
 	List	   *discarding_nodes;
 } DatabaseRecord;
 

@@ -82,8 +82,8 @@ like($hints{unmarked}, qr/\AThe copy on node "n1" has been written\. .*no writes
 like($hints{stopped}, qr/\AThe copy on node "n1" has been made read-only\. .*seems to be a clone/,
 	'a read-only original is not taken for the copy of a join');
 unlike($hints{$_}, qr/overwrite/, "it offers no deletion of $_") foreach qw(frozen stopped unmarked);
-like($hints{moved}, qr/This node's copy has been written.* switch over.* rename.* DELETES/,
-	'where a deletion is possible, it comes last');
+like($hints{moved}, qr/This node's copy has been written.* switch over.* rename.*overwrite/,
+	'where an overwrite is possible, it comes last');
 
 is($n2->sql($ADOPT), 'frozen stopped unmarked', 'overwrite replaces only the database whose current copy the leader has');
 is(rows($n1, $_), 10, "$_ has its rows") foreach qw(frozen stopped unmarked);

@@ -111,8 +111,10 @@ is(has_database($other, 'unfit'), 0, 'and leaves none where there was none');
 is(run(q{SELECT count(*) FROM pg_extension WHERE extname = 'pg_quorum'}, 'unfit'), 0, 'the source is as before');
 
 run('DROP DATABASE unfit; DROP DATABASE closed');
-is(run('SELECT bool_and(replicated) FROM quorum.replicate_instance(overwrite => true)'), 't', 'a second call can discard');
+is(run('SELECT bool_and(replicated) FROM quorum.replicate_instance(overwrite => true)'), 't', 'a second call can overwrite');
 $cluster->all_show_in('twice', 'SELECT id FROM t', 1, 'the copy is replaced');
+is($follower->sql('SELECT id FROM t', dbname => 'twice_local'), 2, 'and kept under another name');
+$follower->sql(q{SET default_transaction_read_only = off; SET quorum.ddl = 'local'; DROP DATABASE twice_local});
 
 # ---- CREATE DATABASE ----
 
