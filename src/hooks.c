@@ -128,6 +128,7 @@ static void (*const utility_steps[]) (UtilityCall *call) = {
 	database_guard_utility,
 	worker_slots_utility,		/* around the steps that run a statement in their own way */
 	database_commands_utility,	/* may commit, so the later steps must have finished */
+	irreversible_utility,		/* does not see the DROP DATABASE that the step above replaces */
 	quarantine_utility,			/* rejects a quarantined table before any wait */
 	restore_guard_utility,
 	barrier_utility,			/* the read barrier; the snapshot is taken after it */

@@ -50,6 +50,7 @@ utility_goes_on(const UtilityCall *call)
 
 extern void writer_utility(UtilityCall *call);
 extern void idle_abort_utility(UtilityCall *call);
+extern void irreversible_utility(UtilityCall *call);
 extern void quarantine_utility(UtilityCall *call);
 extern void barrier_utility(UtilityCall *call);
 extern void catalog_writes_utility(UtilityCall *call);

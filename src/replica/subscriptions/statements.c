@@ -28,6 +28,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/node/config.h"
+#include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/compat_replication.h"
 #include "replica/subscriptions/local_copy.h"
@@ -36,6 +37,7 @@
 #include "replica/subscriptions/subscriptions.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/rows/written_tables.h"
+#include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
 #define AFTER_ABORT_MS 1000		/* an abandoned commit is usually applied by then */
@@ -247,8 +249,8 @@ after_statement_on_own(Oid subid, bool is_new, bool has_new_tables)
 				 errhint("Use another slot, or first set slot_name = NONE for the other subscription.")));
 	if (registry_can_adopt() && registry_is_replicated() && registry_is_adoptable(subid))
 	{
-		/* Otherwise the manager adopts it once it streams. */
-		if (is_new || registry_is_streaming(subid))
+		/* Otherwise the manager adopts it once it streams.  A refused COMMIT would leave the new slot. */
+		if (is_new ? pg_atomic_read_u32(&QuorumShmem->may_write) != 0 : registry_is_streaming(subid))
 			registry_adopt(subid);
 	}
 	else if (has_new_tables && !writer_is_multi_primary() && is_true_of(subid, HAS_REPLICATED_TABLE))
@@ -315,9 +317,13 @@ run_on_subscription(const UtilityCall *call, const char *name)
 	else
 		before = lock_subscription(name, &id);
 
-	/* This may read the catalog row, which the statement can drop. */
 	if (before != NULL && id != NULL)
+	{
+		gate_check_may_write(); /* at COMMIT, the publisher's slot may be gone already */
+
+		/* This may read the catalog row, which the statement can drop. */
 		conninfo = SubscriptionConninfo(before);
+	}
 	if (IsA(statement, RenameStmt))
 		prepare_name(((RenameStmt *) statement)->newname);
 	inserted_before = written_rows_of(SubscriptionRelRelationId).inserted;

@@ -75,6 +75,9 @@ static CommandId first_unchecked = FirstCommandId;
 /* The transaction has made a change that a complete database would have refused or labeled. */
 static bool relies_on_state = false;
 
+/* The running statement is one of is_maintenance().  SET TABLESPACE commits after it has copied the files. */
+static bool runs_maintenance = false;
+
 /* ---- what was changed ---- */
 
 static bool
@@ -343,7 +346,9 @@ other_databases_utility(UtilityCall *call)
 	bool		controls_transaction = IsA(statement, TransactionStmt);
 	const char *new_role = IsA(statement, CreateRoleStmt) ? ((const CreateRoleStmt *) statement)->role : NULL;
 
+	runs_maintenance = is_maintenance(statement);
 	utility_goes_on(call);
+	runs_maintenance = false;
 	if (new_role != NULL && (is_local || awaits_copy_of_home()))
 		label_local_role(new_role);
 	if (controls_transaction || !has_written_elsewhere())
@@ -386,11 +391,11 @@ other_databases_xact(XactEvent event)
 	if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
 	{
 		first_unchecked = FirstCommandId;
-		relies_on_state = false;
+		relies_on_state = runs_maintenance = false;
 		return;
 	}
 	if (has_written_elsewhere() && may_have_written())
-		check_changes(quorum_ddl == DDL_LOCAL, false);
+		check_changes(quorum_ddl == DDL_LOCAL || runs_maintenance, false);
 	if (relies_on_state)
 		check_state_again(event == XACT_EVENT_PRE_COMMIT);
 }

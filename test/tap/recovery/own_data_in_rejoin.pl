@@ -2,6 +2,8 @@
 use strict;
 use warnings;
 use lib 'test/lib';
+use File::Path ();
+use PhysicalCopies;
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
@@ -51,5 +53,37 @@ is($away->sql('SELECT * FROM diary, notes, invoice, marked'), '1|3|1|1|glad', 'u
 my $saved = $away->sql(q{SELECT oid::regclass FROM pg_class WHERE relnamespace::regnamespace::text ^@ 'set_aside_'});
 like($saved, qr/\Aset_aside_\d+\.invoice\z/, 'a local table that has been marked meanwhile is saved, if its rows differ');
 is($away->sql("TABLE $saved"), 3, 'with those rows');
+
+# ---- DROP DATABASE deletes the files before it commits
+
+foreach my $mode (qw(replicated local))
+{
+	like($away->query("SET quorum.ddl = '$mode'; DROP DATABASE postgres WITH (FORCE)", dbname => 'template1')->{stderr},
+		qr/55006: cannot drop database "postgres" on a member/, "the cluster's database cannot be dropped as $mode DDL");
+}
+is($away->sql('TABLE notes'), 3, 'and keeps its local rows');
+
+# ---- a file copy of a running node
+
+my $twin = PhysicalCopies::copy_of($cluster, $away, 'twin');
+$away->stop;
+File::Path::remove_tree($twin->data_dir);
+PostgreSQL::Test::Utils::system_or_bail('cp', '-a', $away->data_dir, $twin->data_dir);
+$twin->append_conf('postgresql.conf', 'port = ' . $twin->port);
+$away->start;
+$cluster->wait_applied($leader, $away);
+$twin->start;
+my $rejoin_twin = sprintf(q{CALL quorum.rejoin_cluster('twin', '%s', via => '%s')},
+	$twin->peer_conninfo, $leader->peer_conninfo(user => 'quorum_operator'));
+my $members = q{SELECT string_agg(node_name, ' ' ORDER BY node_name) FROM quorum.nodes};
+$twin->refuses('a copy cannot remove its original by rejoining', $rejoin_twin, '55000', qr/still running on another server/);
+$away->sql(q{SET quorum.ddl = 'local'; ALTER DATABASE postgres SET session_preload_libraries = 'missing'});
+$twin->refuses('also if it cannot log in there', $rejoin_twin, '55000', qr/still running on another server/);
+$away->sql('ALTER DATABASE postgres RESET session_preload_libraries', dbname => 'template1');
+is($twin->sqlstate('SELECT quorum.leave_cluster()'), '25006', 'nor by leaving');
+is($leader->sql($members), 'n1 n2 n3', 'the original is still a member');
+$away->stop;
+$twin->sql($rejoin_twin, timeout => 120);
+is($leader->sql($members), join(' ', (grep { $_ ne $away->name } qw(n1 n2 n3)), 'twin'), 'it replaces a node that is shut down');
 
 done_testing();

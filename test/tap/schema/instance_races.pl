@@ -136,6 +136,12 @@ wake($follower, $reader);
 like(PostgreSQL::Test::Utils::slurp_file($follower->logfile, $log_start), qr/its transaction stood in the way/,
 	'a session that keeps a database worker from connecting gives way');
 
+# A move copies the files before it commits.
+$follower->sql("$WRITABLE SET quorum.ddl = 'local'; CREATE DATABASE own TEMPLATE template0");
+is($follower->query("$WRITABLE ALTER DATABASE app SET TABLESPACE $_", dbname => 'own')->{sqlstate} // '', '',
+	"a session in a local database can move a replicated one to $_") foreach qw(here pg_default);
+$follower->sql("$WRITABLE SET quorum.ddl = 'local'; DROP DATABASE own");
+
 # ---- a follower's session, whose database gives its name to another one ----
 
 my $pooled = WaitingSession->new($follower, dbname => 'app');
