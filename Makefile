@@ -148,7 +148,7 @@ include $(PGXS)
 
 # The install script of the current version; see extension/README.  A subject may use those before it.
 SQL_SUBJECTS = schema log status statistics tables table_definition databases verify membership links write_mode \
-	resync backups services locks queues key_value transactions slots subscriptions configuration local_objects \
+	resync backups services locks queues key_value dump transactions slots subscriptions configuration local_objects \
 	replacements
 $(DATA_built): $(SQL_SUBJECTS:%=extension/install/%.sql) Makefile
 	$(MKDIR_P) $(@D)

@@ -116,7 +116,8 @@ sub wait_for_session
 sub dump_of
 {
 	my ($node, $database) = @_;
-	my $dump = SameDatabase::output_of('pg_dump', '--create', '-h', $node->host, '-p', $node->port, $database);
+	my $dump = SameDatabase::output_of('pg_dump', '--create', '--exclude-schema=quorum',
+		'-h', $node->host, '-p', $node->port, $database);
 	return [ sort grep { !/pg_quorum|^GRANT CONNECT .* TO quorum_(?:peer|admin);|pg_catalog\.setval/ } split(/^/, $dump) ];
 }
 

@@ -8,10 +8,10 @@ SELECT has_role('quorum_admin');
 SELECT has_role('quorum_peer');
 SELECT has_role('quorum_client');
 
-SELECT tables_are('quorum', ARRAY['position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
+SELECT tables_are('quorum', ARRAY['service_dump', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl',
 	'suspended_table', 'suspended_key']);
-SELECT views_are('quorum', ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
+SELECT views_are('quorum', ARRAY['service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
 	'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'unreplicated_objects', 'subscriptions', 'locks', 'messages', 'settings', 'configuration']);
 SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'node_snapshot', 'node_token_memory', 'instance_id', 'table_shape', 'table_definition',
 	'check_replicate', 'create_cluster', 'join_cluster', 'join_as_witness', 'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership',
@@ -30,6 +30,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'resync', 'notify', 'publication_tables', 'emit_message', 'xact_status',
 	'try_lock', 'lock', 'renew', 'unlock', 'require_lock', 'send', 'receive', 'extend', 'done', 'set', 'get', 'reserve_names', 'release_names',
+	'check_dump_access', 'dump_services', 'restore_service_row',
 	'use_name', 'use_services', 'may_use_name', 'place', 'place_age', 'next_key_version', 'keep_sessions', 'sweep_tokens', 'sweep_services',
 	'adopt_database', 'adoption_check', 'replicate_instance', 'keep_rows_local', 'replicate_rows', 'row_hashes', 'node_capture',
 	'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database', 'hold_schemas', 'schema_scripts', 'hold_tables']);

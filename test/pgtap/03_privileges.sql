@@ -12,25 +12,26 @@ CREATE FUNCTION pg_temp.readable_by(role name) RETURNS SETOF text LANGUAGE sql A
 $$;
 CREATE ROLE tap_nobody;
 
-SELECT set_eq($$SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows'],
+SELECT set_eq($$SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['check_dump_access', 'dump_services', 'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows'],
 	'PUBLIC executes what lies beneath the status views, waits, and asks for outcomes');
-SELECT set_eq($$SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status'],
+SELECT set_eq($$SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['service_dump', 'service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status'],
 	'PUBLIC reads the status views');
 SELECT is_empty(
 	$$SELECT c.relname, p.privilege FROM pg_class c, unnest(ARRAY['INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']) AS p(privilege),
 		unnest(ARRAY['tap_nobody', 'quorum_admin', 'quorum_peer', 'quorum_client']) AS r(role)
-	  WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind IN ('r', 'v') AND has_table_privilege(r.role, c.oid, p.privilege)$$,
+	  WHERE c.relnamespace = 'quorum'::regnamespace AND c.relkind IN ('r', 'v') AND has_table_privilege(r.role, c.oid, p.privilege)
+		AND (c.relname, p.privilege) <> ('service_dump', 'INSERT')$$,
 	'nobody writes to the tables');
 SELECT schema_privs_are('quorum', 'tap_nobody', ARRAY['USAGE'], 'PUBLIC may not create anything in the schema');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_peer')$$,
-	ARRAY['node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'peer_stream', 'check_replicate', 'table_shape', 'instance_id',
+	ARRAY['check_dump_access', 'dump_services', 'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'peer_stream', 'check_replicate', 'table_shape', 'instance_id',
 		  'check_marking', 'login_files', 'node_identity',
 		  'request_removal', 'request_transfer', 'request_writes', 'request_address', 'try_link', 'allow_peer', 'wants_vote', 'check_config', 'request_config', 'request_voters', 'request_log_hold', 'record_slots', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows', 'definition_lines', 'row_hashes', 'hold_schemas', 'schema_scripts', 'hold_tables'],
 	'quorum_peer streams and checks, and passes on to the leader what an admin asked another node for');
-SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'table_ddl'],
+SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['service_dump', 'service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'table_ddl'],
 	'quorum_peer reads what PUBLIC reads, and the history that a resync needs');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
-	ARRAY['node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
+	ARRAY['check_dump_access', 'dump_services', 'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
 		  'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership', 'set_writes', 'request_removal', 'request_transfer', 'request_writes', 'alter_node', 'create_cluster_from_backup', 'request_address',
 		  'rejoin_cluster', 'release_server', 'hold_definition', 'table_past', 'replicate_tables', 'suspend_tables', 'resume_tables', 'node_identity',
 		  'promote_nodes', 'demote_node', 'request_voters', 'check_setting',
@@ -38,7 +39,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
 		  'adopt_database', 'adoption_check', 'replicate_instance', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_admin')$$,
-	ARRAY['status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'lineage', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'],
+	ARRAY['service_dump', 'service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'log', 'conflicts', 'checks', 'adoption', 'lineage', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'name_rule', 'replicated_schema', 'unreplicated_objects', 'subscriptions', 'progress'],
 	'quorum_admin reads the log');
 SELECT set_eq($$SELECT pg_temp.executable_by('pg_monitor') EXCEPT SELECT pg_temp.executable_by('tap_nobody')$$, ARRAY['file_settings', 'log_entries', 'last_conflicts', 'node_progress', 'wal_free_bytes'],
 	'pg_monitor looks at the log and at conflicts');
@@ -50,7 +51,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_client') EXCEPT SELECT pg_t
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_client') EXCEPT SELECT pg_temp.readable_by('tap_nobody')$$, ARRAY['locks', 'messages', 'settings'],
 	'and reads their views');
 SELECT set_eq($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef$$,
-	ARRAY['check_replicate', 'check_marking', 'table_past', 'file_settings', 'login_files', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
+	ARRAY['restore_service_row', 'check_replicate', 'check_marking', 'table_past', 'file_settings', 'login_files', 'record_slots', 'drop_slot', 'advance_slot', 'unlock', 'send', 'done', 'set', 'get', 'reserve_names', 'release_names']::name[], 'these run as their owner');
 SELECT is_empty($$SELECT proname FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace AND prosecdef
 	AND (proconfig IS NULL OR NOT 'search_path=pg_catalog, pg_temp' = ANY (proconfig))$$, 'and find nothing that a caller has put into their way');
 SELECT is_empty($$SELECT rolname FROM pg_roles WHERE rolname IN ('quorum_admin', 'quorum_peer', 'quorum_client')

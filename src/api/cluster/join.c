@@ -30,6 +30,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "api/services/services_worker.h"
 #include "base/catalog/adoption_state.h"
 #include "base/node/former_member.h"
 #include "base/node/member_config.h"
@@ -512,6 +513,10 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	if (!wishes->as_witness)
 		wait_for_own_sequences();
 	progress_end();
+
+	/* In single-primary mode only the leader can mark the services' tables. */
+	if (!wishes->as_witness && writer_is_multi_primary())
+		services_share_existing_rows();
 	if (is_unguarded)
 		physical_copy_check_definitions();
 	if (start.rows.table_count > 0)

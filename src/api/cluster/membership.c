@@ -29,6 +29,7 @@
 
 #include "api/cluster/membership.h"
 #include "api/cluster/set_writes.h"
+#include "api/services/services_worker.h"
 #include "base/catalog/instance.h"
 #include "base/node/generation.h"
 #include "base/node/late_settings.h"
@@ -239,6 +240,8 @@ create_first_node(const char *node_name, const char *conninfo, uint64 after_inde
 	leader_term_admit_sessions();
 
 	wait_until_leader();
+	if (after_index == 0)
+		services_share_existing_rows();
 	ereport(NOTICE, (errmsg("node \"%s\" is the first member and the leader of a new cluster", node_name)));
 }
 

@@ -21,9 +21,11 @@
 #include "api/services/names.h"
 #include "api/services/services_worker.h"
 #include "base/catalog/name_rules.h"
+#include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/services/lease_clock.h"
+#include "schema/common/extension_guard.h"
 #include "transaction/sessions/may_write.h"
 
 /* The view of locks shows a ttl as an interval, so it must fit in 64 bits of microseconds. */
@@ -61,11 +63,19 @@ may_use_name(List *rules, const char *name)
 	return name_may_be_used(rules, name, GetOuterUserId());
 }
 
+/* A dump can be restored before there is a cluster, which then begins with its rows. */
+static void
+require_services(void)
+{
+	if (!session_restores_dump() || identity_exists())
+		services_require_ready();
+}
+
 void
 service_use_name(const char *name, const char *what)
 {
 	check_name(name, what);
-	services_require_ready();
+	require_services();
 	if (!may_use_name(name_rules_read(), name))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -111,7 +121,7 @@ quorum_use_name(PG_FUNCTION_ARGS)
 Datum
 quorum_use_services(PG_FUNCTION_ARGS)
 {
-	services_require_ready();
+	require_services();
 	PG_RETURN_VOID();
 }
 

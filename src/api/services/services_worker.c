@@ -10,6 +10,7 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
@@ -46,6 +47,7 @@
 #include "ipc/services/lease_clock.h"
 #include "ipc/status/known_nodes.h"
 #include "log/entries/chunk.h"
+#include "log/rows/table_rows.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/held_peers.h"
 #include "transaction/sessions/may_write.h"
@@ -233,6 +235,30 @@ services_require_ready(void)
 	if (!are_ready())
 		wait_until_ready();
 	services_note_use();
+}
+
+static bool
+stop_at_row(void *context, TupleTableSlot *slot)
+{
+	return false;
+}
+
+void
+services_share_existing_rows(void)
+{
+	static const ServiceTable tables[] = {SERVICE_MESSAGE, SERVICE_SETTING, SERVICE_RULE};
+	bool		has_rows = false;
+
+	for (int i = 0; i < lengthof(tables); i++)
+	{
+		/* The lock is released, because the worker needs a stronger one. */
+		Relation	table = table_open(service_table_relid(tables[i]), AccessShareLock);
+
+		has_rows |= !table_slots_visit(table, InvalidSnapshot, stop_at_row, NULL);
+		table_close(table, AccessShareLock);
+	}
+	if (has_rows)
+		services_require_ready();
 }
 
 static void

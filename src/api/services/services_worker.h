@@ -37,6 +37,12 @@ extern bool services_worker_wake(void);
 /* Waits until the tables are replicated on this node, or raises SQLSTATE 55000 or 53000. */
 extern void services_require_ready(void);
 
+/*
+ * For a new member: the same, if it has messages, keys or reservations from a dump or an earlier cluster.
+ * Otherwise the other nodes would not see them until a client first writes.
+ */
+extern void services_share_existing_rows(void);
+
 /* Has the worker create and maintain the tables, without waiting for them. */
 extern void services_note_use(void);
 

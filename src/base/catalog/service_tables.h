@@ -101,4 +101,7 @@ typedef enum TokenColumn
 	TOKEN_COLUMNS = TOKEN_IS_COMMITTED
 } TokenColumn;
 
+/* A dump has the rows of the services under this name; see extension/install/dump.sql. */
+#define SERVICE_DUMP_TABLE "service_dump"
+
 #endif							/* QUORUM_SERVICE_TABLES_H */

@@ -40,6 +40,7 @@
 
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/catalog/service_tables.h"
 #include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
@@ -310,11 +311,20 @@ is_skipped_in_restore(Node *statement)
 
 /*
  * pg_dump --create and pg_dumpall also print our labels on databases, which must not be copied, and
- * pg_dumpall creates the roles that this server has from the extension.
+ * pg_dumpall creates the roles that this server has from the extension.  --disable-triggers would
+ * disable the trigger that restores the queues and keys.
  */
 static bool
 is_skipped_silently(Node *statement)
 {
+	if (IsA(statement, AlterTableStmt))
+	{
+		const RangeVar *table = ((AlterTableStmt *) statement)->relation;
+
+		return table->schemaname != NULL && strcmp(table->schemaname, "quorum") == 0 &&
+			strcmp(table->relname, SERVICE_DUMP_TABLE) == 0 && !IsBinaryUpgrade && !creating_extension &&
+			session_restores_dump();
+	}
 	if (IsA(statement, SecLabelStmt))
 		return ((SecLabelStmt *) statement)->objtype == OBJECT_DATABASE && !IsBinaryUpgrade &&
 			security_label_is_ours(statement) && session_restores_dump();

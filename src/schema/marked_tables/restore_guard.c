@@ -2,10 +2,11 @@
  * restore_guard.c
  *	  Keeps a dump that is restored on one server from changing marked tables, which all servers share.
  *
- * A restore may fill a marked table that it finds empty.  Other writes are refused, and so is shared
- * DDL (table_ddl_obstacle()), unless quorum.restore_marked_tables is on.  TRUNCATE is allowed, because
- * pg_restore truncates only tables that it has created.  Sequences move only forward, whatever the
- * setting, since local rows on any server may have their later values.
+ * A restore may fill a marked table that it finds empty, and so the queues and the key-value store.
+ * Other writes are refused, and so is shared DDL (table_ddl_obstacle()), unless
+ * quorum.restore_marked_tables is on.  TRUNCATE is allowed, because pg_restore truncates only
+ * tables that it has created.  Sequences move only forward, whatever the setting, since local rows
+ * on any server may have their later values.
  *
  * Process: client backend.  Locks: those that the statement takes anyway.
  */
@@ -24,7 +25,9 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
+#include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/catalog/service_tables.h"
 #include "base/util/compat_query.h"
 #include "base/util/run_sql.h"
 #include "log/rows/table_rows.h"
@@ -72,6 +75,14 @@ is_marked(Oid relid)
 	return relation_is_marked(relid) && get_rel_namespace(relid) != get_namespace_oid("quorum", false);
 }
 
+/* In a replicated database, a restore is meant for all nodes. */
+static bool
+is_shared_service(Oid relid)
+{
+	return relation_is_marked(relid) && !database_is_replicated() &&
+		(relid == service_table_relid(SERVICE_MESSAGE) || relid == service_table_relid(SERVICE_SETTING));
+}
+
 /* ---- rows ---- */
 
 static bool
@@ -96,7 +107,7 @@ check_write(Oid relid)
 	MemoryContext old_context;
 	uint64		read_index;
 
-	if (!is_marked(relid) || list_member_oid(found_empty, relid))
+	if (!(is_marked(relid) || is_shared_service(relid)) || list_member_oid(found_empty, relid))
 		return;
 
 	/* This node may not have applied the table's first rows yet. */

@@ -36,7 +36,8 @@ my $CONTENTS = 'SELECT count(*), (SELECT count(*) FROM pg_largeobject_metadata) 
 is(errors_of($leader, 'app', 'pg_dump', '-Fc', '-f', "$directory/shop", 'shop'), '', 'the owner dumps a database');
 is(errors_of($leader, 'app', 'pg_dump', '-C', '-f', "$directory/shop.sql", 'shop'), '', 'also with --create');
 my $can_exclude = QuorumCluster::server_version() >= 17;
-is(errors_of($leader, 'app', 'pg_dump', '-Fc', $can_exclude ? '--exclude-extension=pg_quorum' : (), '-f', "$directory/plain", 'shop'),
+is(errors_of($leader, 'app', 'pg_dump', '-Fc', $can_exclude ? '--exclude-extension=pg_quorum' : '--exclude-schema=quorum',
+		'-f', "$directory/plain", 'shop'),
 	'', 'and for another server');
 is(errors_of($leader, undef, 'pg_dumpall', '-f', "$directory/all.sql"), '', 'pg_dumpall');
 

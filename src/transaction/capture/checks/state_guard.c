@@ -67,7 +67,7 @@ check_write(Oid relid, Oid schema)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("only a superuser may change the cluster's configuration")));
-	if (own_function_depth > 0 || sql_is_running())
+	if (own_function_depth > 0 || sql_is_running() || relid == get_relname_relid(SERVICE_DUMP_TABLE, schema))
 		return;
 
 	/* In a database without the extension, a schema of that name is the user's. */
