@@ -342,6 +342,7 @@ is($n1->query(q{SET ROLE quorum_link; BEGIN ISOLATION LEVEL REPEATABLE READ READ
 
 # ---- what_a_snapshot_does_not_protect_from_is_noticed --------------------------------------------------------------
 # TRUNCATE leaves an empty file, whatever a snapshot of before should see.
+my $cluster_id = sprintf('%u', $n1->sql('SELECT cluster_id FROM quorum.lineage'));
 my $late_id = $n1->sql(q{SELECT table_id FROM quorum.replicated_table WHERE relation = 'late'::regclass});
 my $session = $n1->session;
 $session->query(q{SET quorum.read_consistency = 'local'});
@@ -349,7 +350,7 @@ $session->query('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY');
 $session->query('SELECT applied_index FROM quorum.position');
 $n1->sql('TRUNCATE late');
 $cluster->wait_applied($n1);
-$session->query("CALL quorum.send_sums($late_id, 256)");
+$session->query("CALL quorum.send_tables(2, '$cluster_id'); CALL quorum.send_sums($late_id, 256)");
 like($session->{stderr}, qr/have changed since the snapshot was taken/, 'a donor notices that a table was truncated after its snapshot');
 $session->quit;
 
