@@ -233,7 +233,6 @@ shares_history_with(PeerConnection *leader)
 	Lineage		own;
 
 	return (is_repeated || replicated_tables_exist()) && lineage_of_database(&own) &&
-		peer_extension_is_at_least(leader, "1.2") &&
 		peer_query(leader, "SELECT FROM quorum.lineage WHERE cluster_id = $1 AND branch = $2", 2,
 				   (const char *[]) {psprintf(INT64_FORMAT, own.cluster_id),
 				   psprintf(INT64_FORMAT, own.branch)})->row_count > 0;
@@ -248,7 +247,7 @@ refuse_suspended_tables(PeerConnection *leader)
 
 	if (suspended_tables_exist())
 		suspension_refuse_rejoin();
-	foreach(cell, peer_extension_is_at_least(leader, "1.5") ? copies : NIL)
+	foreach(cell, copies)
 	{
 		const char *table_id = psprintf(INT64_FORMAT, (int64) ((FormerCopy *) lfirst(cell))->table_id);
 

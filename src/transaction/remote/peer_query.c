@@ -644,9 +644,3 @@ peer_copy_next(PeerConnection *peer, int *length)
 	finish_copy(peer, deadline);
 	return NULL;
 }
-
-bool
-peer_extension_is_at_least(PeerConnection *peer, const char *version)
-{
-	return peer_query(peer, EXTENSION_IS_AT_LEAST_QUERY, 1, &version)->row_count > 0;
-}

@@ -117,9 +117,4 @@ extern bool peer_is_idle(PeerConnection *peer);
 
 extern int	peer_socket(PeerConnection *peer);
 
-/* The version of the extension, such as "1.2", decides which functions a peer has. */
-#define EXTENSION_IS_AT_LEAST_QUERY "SELECT 1 FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'" \
-	" AND pg_catalog.string_to_array(extversion, '.')::int[] >= pg_catalog.string_to_array($1, '.')::int[]"
-extern bool peer_extension_is_at_least(PeerConnection *peer, const char *version);
-
 #endif							/* QUORUM_PEER_QUERY_H */
