@@ -104,6 +104,7 @@ is_deeply(state_of($standby), $before, 'and runs with the old ones again');
 copy_of($other, $n1);
 $standby->sql($_) foreach q{ALTER SYSTEM SET primary_conninfo = ''}, 'SELECT pg_reload_conf()';
 QuorumCluster::wait_until('the standby to stop streaming', sub { $standby->sql('TABLE pg_stat_wal_receiver') eq '' }, 180);
+$n1->sql('DROP DATABASE wiki');
 $n1->ctl_is(\@init, 0, qr/replicate database/, 'the adoption');
 is_refused($standby, [], qr/(?!.*promote this).*put the server back.*before the database was replicated/s, 'an outdated standby');
 is_refused($other, [], qr/.*wiki read-only.*system identifier.*put the server back.*before the database was replicated/s,
