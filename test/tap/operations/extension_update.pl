@@ -52,7 +52,7 @@ is(update($n1), 'False', 'nor while a node clones');
 $n1->sql(q{SELECT quorum.release_log('n3')});
 wait_for($_, 'SELECT count(*) FROM quorum.log_holds', 0) foreach @nodes;
 
-my $input = "BEGIN; SELECT count(*) FROM quorum.settings;\n";
+my $input = "BEGIN; LOCK pg_default_acl IN ROW EXCLUSIVE MODE; SELECT 1;\n";
 my $reader = IPC::Run::start([ qw(psql -XAtq -d app -h), $n1->{home}, '-p', $n1->port ], '<', \$input, '>', \my $output);
 $reader->pump until length($output // '');
 like(update($n1), qr/is postponed.*False\z/s, 'the update does not queue up for a lock');
