@@ -117,7 +117,8 @@ foreach my $case ([ 'app', '--if-exists' ], [ $origin->sql('SELECT current_user'
 	my ($user, @options) = @$case;
 	my $connection = '--dbname=' . $origin->connstr('postgres') . " user=$user";
 	my $errors;
-	IPC::Run::run([ 'pg_dump', '--format=custom', "--file=$dump", $connection ]) or die 'pg_dump failed';
+	my @without_keys = $user eq 'app' ? '--exclude-schema=quorum' : ();    # that role may not read them
+	IPC::Run::run([ 'pg_dump', '--format=custom', @without_keys, "--file=$dump", $connection ]) or die 'pg_dump failed';
 	$origin->sql(q{DELETE FROM reply; DELETE FROM post; SELECT lo_put(4711, 0, 'other')});
 	IPC::Run::run([ 'pg_restore', '--clean', '--single-transaction', @options, $connection, $dump ], '2>', \$errors);
 	is($errors, '', "$user restores a dump with --clean @options");
