@@ -237,12 +237,6 @@ services_require_ready(void)
 	services_note_use();
 }
 
-static bool
-stop_at_row(void *context, TupleTableSlot *slot)
-{
-	return false;
-}
-
 void
 services_share_existing_rows(void)
 {
@@ -254,7 +248,7 @@ services_share_existing_rows(void)
 		/* The lock is released, because the worker needs a stronger one. */
 		Relation	table = table_open(service_table_relid(tables[i]), AccessShareLock);
 
-		has_rows |= !table_slots_visit(table, InvalidSnapshot, stop_at_row, NULL);
+		has_rows |= table_has_rows(table);
 		table_close(table, AccessShareLock);
 	}
 	if (has_rows)

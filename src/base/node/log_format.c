@@ -35,15 +35,3 @@ require_started_node(void)
 	if (!node_has_started())
 		report_node_not_started();
 }
-
-void
-require_log_format(int format, const char *lack)
-{
-	require_started_node();
-	if (log_format_in_force() < format)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a member of the cluster runs a release that %s", lack),
-				 errdetail("The cluster's log has format %d; %d is needed.", log_format_in_force(), format),
-				 errhint("Upgrade all nodes. The log format is then raised automatically.")));
-}

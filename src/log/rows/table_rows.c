@@ -61,6 +61,18 @@ table_slots_visit(Relation relation, Snapshot snapshot, TableSlotVisitor visitor
 	return goes_on;
 }
 
+static bool
+stop_at_row(void *context, TupleTableSlot *slot)
+{
+	return false;
+}
+
+bool
+table_has_rows(Relation relation)
+{
+	return !table_slots_visit(relation, InvalidSnapshot, stop_at_row, NULL);
+}
+
 void
 table_rows_report_invisible(Relation relation, ItemPointer tid)
 {

@@ -36,6 +36,9 @@ typedef bool (*TableSlotVisitor) (void *context, TupleTableSlot *slot);
 extern bool table_slots_visit(Relation relation, Snapshot snapshot, TableSlotVisitor visitor,
 							  void *context);
 
+/* Under the latest snapshot, whatever the user's privileges and the table's policies are. */
+extern bool table_has_rows(Relation relation);
+
 /* False: enough.  Called in a memory context that is reset after each row. */
 typedef bool (*TableRowVisitor) (void *context, const TableRow *row);
 

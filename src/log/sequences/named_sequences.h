@@ -14,11 +14,7 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/sequences.h"
 
-/*
- * Appends one operation.  An older log format can only move a sequence forward, to a value that
- * nextval() has returned.  Returns false, and appends nothing, if the format cannot express any of
- * the move.
- */
+/* Appends one operation.  Returns false, and appends nothing, if the sequence is gone. */
 extern bool named_sequence_put_move(StringInfo buffer, Oid sequence, const SequenceMove *move);
 
 /* The same for the current position of a sequence that the other nodes have just created. */

@@ -85,17 +85,11 @@ is_shared_service(Oid relid)
 
 /* ---- rows ---- */
 
-static bool
-stop_at_row(void *context, TupleTableSlot *slot)
-{
-	return false;
-}
-
 bool
 marked_table_has_rows(Oid relid)
 {
 	Relation	table = table_open(relid, AccessShareLock);
-	bool		has_rows = !table_slots_visit(table, InvalidSnapshot, stop_at_row, NULL);
+	bool		has_rows = table_has_rows(table);
 
 	table_close(table, NoLock);
 	return has_rows;

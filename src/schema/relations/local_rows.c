@@ -291,12 +291,6 @@ local_rows_install(const char *schema_name, const List *names)
 	schema_tables_forget(wanted, NIL);
 }
 
-static bool
-stop_at_row(void *context, TupleTableSlot *slot)
-{
-	return false;
-}
-
 List *
 local_rows_nonempty_tables(void)
 {
@@ -310,8 +304,7 @@ local_rows_nonempty_tables(void)
 
 		if (relation == NULL)
 			continue;
-		if (relation->rd_rel->relkind == RELKIND_RELATION &&
-			!table_slots_visit(relation, InvalidSnapshot, stop_at_row, NULL))
+		if (relation->rd_rel->relkind == RELKIND_RELATION && table_has_rows(relation))
 			relids = lappend_oid(relids, lfirst_oid(cell));
 		table_close(relation, NoLock);
 	}
