@@ -25,6 +25,7 @@
 #include "replica/resync/missed_ddl.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/dump/schema_rebuild.h"
+#include "tables/definitions/name_conflicts.h"
 #include "tables/definitions/table_dependents.h"
 
 static List *listed;
@@ -164,6 +165,29 @@ former_tables_protect_local(const List *schemas)
 		foreach(table, internal_query_texts(schema_tables_query, TEXT_PARAMETER(name)))
 			if (former_table_was_local(atooid(lfirst(table))))
 				schema_rebuild_refuse_drop(qualified_name_of(atooid(lfirst(table))));
+	}
+}
+
+void
+former_tables_save_rows(const List *schemas)
+{
+	ListCell   *schema;
+	ListCell   *table;
+
+	foreach(schema, schemas)
+	{
+		const char *name = ((const SchemaRecord *) lfirst(schema))->schema_name;
+
+		/* Where the whole database is replicated, a node is a replica, and keeps nothing of its own. */
+		foreach(table, name[0] != '\0' ? internal_query_texts(schema_tables_query, TEXT_PARAMETER(name)) : NIL)
+		{
+			Oid			relid = atooid(lfirst(table));
+
+			/* This keeps writers out, and admits the pg_dump that compares the definitions next. */
+			LockRelationOid(relid, ExclusiveLock);
+			if (get_rel_name(relid) != NULL && replicated_table_by_relid(relid) == NULL)
+				name_conflict_save_rows_without_types(relid);
+		}
 	}
 }
 

@@ -177,8 +177,8 @@ name_conflict_is_in_use(Oid relid)
 }
 
 /* Only the table's owner can read the copy, because it has no policies. */
-void
-name_conflict_save_rows(Oid relid)
+static void
+save_rows(Oid relid, const char *columns)
 {
 	char	   *name = qualified_name_of(relid);
 	char	   *schema;
@@ -186,13 +186,13 @@ name_conflict_save_rows(Oid relid)
 	char	   *copy_name;
 
 	/* The caller goes on to empty the table, so a row that arrived after the copy would be lost. */
-	Assert(own_locks_include(relid, AccessExclusiveLock));
+	Assert(own_locks_include(relid, AccessExclusiveLock) || own_locks_include(relid, ExclusiveLock));
 	if (!has_rows(relid))
 		return;
 	schema = create_schema_for(relid);
 	copy = makeRangeVar(schema, free_name_in(schema, relid), -1);
 	copy_name = quote_qualified_identifier(schema, copy->relname);
-	run_sql(psprintf("CREATE TABLE %s AS TABLE ONLY %s", copy_name, name));
+	run_sql(psprintf("CREATE TABLE %s AS SELECT %s FROM ONLY %s", copy_name, columns, name));
 	(void) table_revoke_privileges(copy);
 	run_sql(psprintf("ALTER TABLE %s OWNER TO %s", copy_name,
 					 quote_identifier(GetUserNameFromId(owner_of_relation(relid), false))));
@@ -201,6 +201,21 @@ name_conflict_save_rows(Oid relid)
 					name, copy_name),
 			 errdetail("The table gets the cluster's rows, and keeps its own indexes, triggers, policies and "
 					   "privileges. The saved rows are dropped if the cluster has all of them.")));
+}
+
+void
+name_conflict_save_rows(Oid relid)
+{
+	save_rows(relid, "*");
+}
+
+void
+name_conflict_save_rows_without_types(Oid relid)
+{
+	save_rows(relid, internal_query_value(
+		"SELECT coalesce(string_agg(format('%I%s', attname, CASE WHEN atttypid >= 16384 OR attcollation >= 16384"
+		"  THEN '::text COLLATE \"default\"' END), ', ' ORDER BY attnum), '')"
+		" FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped", OID_PARAMETER(relid)));
 }
 
 /* The table that this transaction has saved the rows in.  The schema may have those of earlier times too. */

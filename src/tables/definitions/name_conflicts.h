@@ -47,6 +47,9 @@ extern bool name_conflict_is_in_use(Oid relid);
 /* Copies the rows of a locked table, if it has any, into its schema set_aside_<OID>. */
 extern void name_conflict_save_rows(Oid relid);
 
+/* The same before the table's schema is replaced: values of the user's types are saved as text. */
+extern void name_conflict_save_rows_without_types(Oid relid);
+
 /* After the cluster's rows have arrived: drops the rows that were saved, if the table has all of them again. */
 extern void name_conflict_drop_saved_rows(Oid relid);
 

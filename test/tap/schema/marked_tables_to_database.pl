@@ -104,5 +104,15 @@ $n4->sql('SET default_transaction_read_only = off; CREATE SCHEMA app; CREATE EXT
 QuorumCluster::wait_until('the node to go on by itself', sub { $n4->query(q{SELECT h FROM app.h})->{rows} eq '"a"=>"1"' });
 ok(1, 'when the extension is there it goes on, and keeps it');
 
+# ---- overwrite sets the rows of that schema aside, also if their table or type goes
+$n4->sql('SELECT quorum.leave_cluster()');
+$n4->sql(qq{$write_here INSERT INTO app.h VALUES (2, 'own=>2');
+	CREATE TYPE app.mood AS ENUM ('glad'); CREATE TABLE app.diary AS SELECT 'glad'::app.mood AS mood});
+my @copies = split(/\n/, $n4->sql(q{SELECT format('set_aside_%s.%I', oid, relname) FROM pg_class
+	WHERE oid IN ('app.h'::regclass, 'app.diary'::regclass) ORDER BY relname}));
+joins($n4, $survivor, ', overwrite => true');
+is($n4->sql(q{SELECT to_regclass('app.diary'), array_agg(id) FROM app.h}), '|{1}', "the schema is the cluster's");
+is($n4->sql("TABLE $copies[0]; SELECT h FROM $copies[1] WHERE id = 2"), qq{glad\n"own"=>"2"}, 'and the old rows are kept');
+
 $cluster->cleanup;
 done_testing();
