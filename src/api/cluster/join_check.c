@@ -263,6 +263,19 @@ refuse_table(const char *schema_name, const char *table_name, const char *reason
 			 errhint("Rename the local table, or drop it if you do not need its rows.")));
 }
 
+static void
+check_own_indexes(const IncomingTable *table)
+{
+	const char *reason = table_unfit_index_reason(table->schema_name, table->table_name);
+
+	if (reason != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("local table \"%s.%s\" has an index that cannot be kept", table->schema_name, table->table_name),
+				 errdetail_internal("%s", reason),
+				 errhint("Give the index's functions a search_path with ALTER FUNCTION, or drop the index.")));
+}
+
 /* The local rows will be replaced by the cluster's, which the caller must allow with overwrite. */
 static void
 check_table_with_rows(const char *schema_name, const char *table_name, bool is_active, bool overwrite)
@@ -586,6 +599,7 @@ check_tables_of_cluster(PeerConnection *leader, bool overwrite, RowsToKeep *rows
 			refuse_if_migrated(leader, history);
 			refuse_table(table->schema_name, table->table_name, reason);
 		}
+		check_own_indexes(table);
 		if (!has_rows)
 			continue;
 		check_table_with_rows(table->schema_name, table->table_name, is_active, overwrite);

@@ -14,7 +14,6 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "catalog/namespace.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -30,7 +29,6 @@
 #include "api/marked_tables/table_check.h"
 #include "api/marked_tables/table_needs.h"
 #include "base/node/shmem.h"
-#include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/short_locks.h"
@@ -44,7 +42,6 @@
 #include "tables/definitions/table_definition.h"
 #include "tables/rows/existing_copy.h"
 #include "tables/rows/referenced_rows.h"
-#include "transaction/capture/checks/index_check.h"
 #include "transaction/remote/node_check.h"
 
 #define LOCK_TIMEOUT_MS 30000	/* unless the origin has a lock_timeout */
@@ -136,27 +133,6 @@ find_relation(const IncomingTable *table)
 	}
 }
 
-static void
-check_indexes(void *relid)
-{
-	Relation	copy = table_open(*(Oid *) relid, AccessShareLock);
-
-	index_check_sample(copy);
-	table_close(copy, NoLock);
-}
-
-/* A copy keeps its own indexes, which apply must be able to maintain. */
-static char *
-unfit_index_reason(Oid copy)
-{
-	ErrorData  *error = attempt_try(check_indexes, &copy, false);
-
-	if (error != NULL && error_is_transient(error->sqlerrcode))
-		ReThrowError(error);
-	return error == NULL ? NULL :
-		psprintf("An index of the table there fails where only pg_catalog is searched: %s.", error->message);
-}
-
 static char *
 examine_copy(Finding *finding)
 {
@@ -167,7 +143,7 @@ examine_copy(Finding *finding)
 	if (refusal == NULL)
 		refusal = table_differs_reason(table->schema_name, table->table_name, table->definition);
 	if (refusal == NULL)
-		refusal = unfit_index_reason(finding->copy);
+		refusal = table_unfit_index_reason(table->schema_name, table->table_name);
 
 	/* Also if the rows are equal: or else a role that can read or guess them would get to own the table. */
 	if (refusal == NULL && finding->has_rows && !defined_table_may_lose_rows(finding->copy, table->definition))

@@ -42,6 +42,7 @@
 #include "tables/definitions/defined_table.h"
 #include "tables/definitions/table_conform.h"
 #include "tables/definitions/table_definition.h"
+#include "transaction/capture/checks/index_check.h"
 #include "transaction/remote/node_check.h"
 
 #define LOCK_PATIENCE "2s"		/* for a table that somebody uses, less than the node that asks waits for the answer */
@@ -174,6 +175,30 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 	}
 	PG_END_TRY();
 	return reason;
+}
+
+static void
+check_indexes(void *relid)
+{
+	Relation	copy = try_relation_open(*(Oid *) relid, AccessShareLock);
+
+	if (copy == NULL)
+		return;
+	if (copy->rd_rel->relkind == RELKIND_RELATION)
+		index_check_sample(copy);
+	relation_close(copy, AccessShareLock);
+}
+
+char *
+table_unfit_index_reason(const char *schema_name, const char *table_name)
+{
+	Oid			relid = find_table(schema_name, table_name);
+	ErrorData  *error = OidIsValid(relid) ? attempt_try(check_indexes, &relid, false) : NULL;
+
+	if (error != NULL && error_is_transient(error->sqlerrcode))
+		ReThrowError(error);
+	return error == NULL ? NULL :
+		psprintf("An index of the table there fails where only pg_catalog is searched: %s.", error->message);
 }
 
 /* Only what makes that table is run, and none of it with more rights than its owner has. */

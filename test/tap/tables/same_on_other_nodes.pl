@@ -5,6 +5,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use KeyRace;
+use PhysicalCopies;
 use PowerLoss;
 use QuorumCluster;
 use Test::More;
@@ -117,6 +118,12 @@ $origin->sql(q{SELECT quorum.replicate('shop')});
 index_cases('marked tables');
 ok($origin->query('CREATE TABLE own AS SELECT 1 AS n; CREATE INDEX ON own (inlined(n)); DROP TABLE own')->{ok},
 	'a local table may have any index');
+
+$other->sql('SELECT quorum.leave_cluster()');
+$other->{outside} = 1;
+$other->sql('CREATE INDEX earlier ON shop (inlined(n))');
+like(PhysicalCopies::try_join($other, $origin, ', overwrite => true')->{stderr},
+	qr/55000: local table "public.shop" has an index that cannot be kept.*helper/s, 'nor can a server join with such an index');
 
 # ---- the whole server
 $cluster->cleanup;
