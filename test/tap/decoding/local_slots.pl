@@ -35,7 +35,7 @@ is($leader->query("SELECT quorum.publication_tables($other_variant)")->{sqlstate
 is( $leader->sql(q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class AS c
 		WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r' AND relreplident = 'd'
 			AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary)}),
-	'position position_ring', 'the tables that the extension updates by SQL have a replica identity');
+	'position position_ring service_dump', 'the tables that the extension updates by SQL have a replica identity');
 $leader->sql("SELECT quorum.set_writes('$_')") foreach 'leader', 'any';
 $cluster->wait_applied;
 
