@@ -70,7 +70,7 @@ _RULES = {
     'partition bound': "SELECT id, k FROM part WHERE tableoid::regclass::text <> 'part' || k / 10",
 }
 
-# Makes such a query for each constraint that exists now.
+# Makes such a query for each constraint that exists now.  A follower refuses unlogged tables.
 _CONSTRAINT_RULES = """
     SELECT 'check ' || conname, format('SELECT id FROM ONLY %s WHERE NOT %s', conrelid::regclass,
                                        pg_get_expr(conbin, conrelid))
@@ -93,7 +93,8 @@ _CONSTRAINT_RULES = """
                    FROM generate_series(1, indnkeyatts) k),
                   indrelid::regclass, coalesce(pg_get_expr(indpred, indrelid), 'true'))
     FROM pg_index JOIN pg_class c ON c.oid = indrelid
-    WHERE indisunique AND indisvalid AND relkind = 'r' AND relnamespace = 'public'::regnamespace"""
+    WHERE indisunique AND indisvalid AND relkind = 'r' AND relnamespace = 'public'::regnamespace
+      AND (relpersistence = 'p' OR NOT current_setting('transaction_read_only')::bool)"""
 
 _LOCKS_WITHOUT_TRANSACTION = """
     SELECT backend_type, locktype, relation::regclass::text, mode
