@@ -366,7 +366,8 @@ config_digest_compare(void)
 		QuorumShmem->identity.node_id != leader_id;
 	LWLockRelease(QuorumShmem->lock);
 	config_digest_get(&own);
-	if (is_compared && !server_is_independent())
+	is_compared = is_compared && !server_is_independent();
+	if (is_compared)
 	{
 		/* Without a leader the last result stays, because the election needs it. */
 		if (!known_nodes_find(leader_id, &node) || !known_node_is_fresh(&node))
