@@ -19,7 +19,6 @@
 #include "postgres.h"
 
 #include "access/genam.h"
-#include "access/parallel.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/transam.h"
@@ -65,6 +64,7 @@ typedef struct OpenTable
 	Oid			owner;
 	bool		is_quarantined; /* it differs from the other nodes' */
 	bool		may_query;		/* a function of one of its types or indexes may read other tables */
+	bool		knows_may_query;
 	int			insert_options;
 	EState	   *estate;
 	ResultRelInfo *result;
@@ -162,23 +162,35 @@ may_query(const ResultRelInfo *table)
 	return false;
 }
 
+/* This is not found out when the table is opened, because it locks the row types of the columns. */
+static bool
+needs_latest_snapshot(OpenTable *table)
+{
+	if (IsInParallelMode())
+		return false;
+	if (!table->knows_may_query)
+		table->may_query = may_query(table->result);
+	table->knows_may_query = true;
+	return table->may_query;
+}
+
 /*
  * The table's functions run as its owner.  Their queries use the active snapshot, which must show all
  * that the log has before this row, including the changes of this transaction.
  */
 static void
-enter_table(const OpenTable *table, OwnerPrivileges *saved)
+enter_table(OpenTable *table, OwnerPrivileges *saved)
 {
-	if (table->may_query)
+	if (needs_latest_snapshot(table))
 		PushActiveSnapshot(GetLatestSnapshot());
 	owner_privileges_assume(saved, table->owner);
 }
 
 static void
-leave_table(const OpenTable *table, const OwnerPrivileges *saved)
+leave_table(OpenTable *table, const OwnerPrivileges *saved)
 {
 	owner_privileges_restore(saved);
-	if (table->may_query)
+	if (needs_latest_snapshot(table))
 		PopActiveSnapshot();
 }
 
@@ -197,7 +209,6 @@ make_executor_state(OpenTable *table)
 	for (int i = 0; i < table->result->ri_NumIndices; i++)
 		if (RelationGetRelid(table->result->ri_IndexRelationDescs[i]) == table->primary_key)
 			table->primary_index = table->result->ri_IndexRelationDescs[i];
-	table->may_query = !IsInParallelMode() && !IsParallelWorker() && may_query(table->result);
 	table->key_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->new_slot = ExecInitExtraTupleSlot(table->estate, descriptor, &TTSOpsVirtual);
 	table->found_slot = table_slot_create(table->relation, &table->estate->es_tupleTable);
