@@ -70,7 +70,8 @@ $n1->sql(q{SELECT quorum.promote_nodes('n2', 'n3')});
 my $state = q{SELECT string_agg(concat_ws(' ', setting, pending_restart), ', ' ORDER BY name) FROM pg_settings
 	WHERE name IN ('quorum.database', 'quorum.read_lease')};
 $cluster->all_show($state, 'app f, 500 f', 'all nodes have the settings of a new cluster, and no restart is pending');
-QuorumCluster::wait_until('no problem to be left', sub { $n1->sql('SELECT count(*) FROM quorum.problems') == 0 });
+QuorumCluster::wait_until('no problem to be left', sub { $n1->sql('SELECT count(*) FROM quorum.problems') == 0 },
+	60, sub { $n1->sql('TABLE quorum.problems') });
 unlike(slurp_file($_->logfile), qr/hush/, $_->name . ' has not logged the password') foreach $cluster->nodes;
 
 # The postmaster creates shared memory again, but does not read these settings again.

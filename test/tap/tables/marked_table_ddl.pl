@@ -151,14 +151,14 @@ $n2->refuses($_, $_, '55000', qr/"users" because it has rows.*HINT: .*TRUNCATE.*
   'SET ROLE app; DROP TABLE site.users CASCADE', 'SET ROLE installer; DROP TABLE site.users CASCADE';
 $n2->refuses($_, $_, '0A000', qr/cannot drop/)
   foreach 'DROP SCHEMA site CASCADE', 'DROP OWNED BY installer CASCADE', 'DROP DOMAIN site.number CASCADE';
-$n2->refuses('a row of the same transaction', 'INSERT INTO vacant VALUES (1); DROP TABLE vacant CASCADE', '55000', qr/has rows/);
+$n2->refuses('a row of the same transaction', 'BEGIN; INSERT INTO vacant VALUES (1); DROP TABLE vacant CASCADE', '55000', qr/has rows/);
 foreach my $level ('READ COMMITTED', 'REPEATABLE READ')
 {
 	my ($inserting, $dropping) = map { WireClient->new($_) } $n3, $n2;
 	$inserting->query('BEGIN; INSERT INTO vacant VALUES (1)');
 	$dropping->ask("BEGIN ISOLATION LEVEL $level; SELECT 1; DROP TABLE vacant CASCADE; COMMIT");
 	QuorumCluster::wait_until('the DROP to wait for the other node',
-		sub { $n3->sql(q{SELECT count(*) FROM pg_stat_activity WHERE query ~ '^SELECT quorum.hold_tables'}) > 0 });
+		sub { $n3->sql(q{SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query ~ '^SELECT quorum.hold_tables'}) > 0 });
 	is($inserting->query('COMMIT'), '00000 I', 'another node commits the first row');
 	like($dropping->answer, qr/^55000/, "which a waiting DROP sees in $level");
 	$_->close foreach $inserting, $dropping;

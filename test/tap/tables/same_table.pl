@@ -113,6 +113,7 @@ $cluster->wait_applied;
 is($other->sql(q{SELECT seqtypid::regtype FROM pg_sequence WHERE seqrelid = 'ranged_id_seq'::regclass}), 'bigint',
 	'an unused sequence beyond the narrower type keeps its own');
 is($other->sqlstate('INSERT INTO ranged VALUES (DEFAULT), (DEFAULT)'), '', 'and is not exhausted');
+$cluster->wait_applied;
 $origin->sql('TRUNCATE ticket, ranged; DROP TABLE ticket, ranged CASCADE');
 
 # ---- the schema

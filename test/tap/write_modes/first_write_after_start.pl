@@ -67,6 +67,6 @@ ok(QuorumCluster::wait_until('a prompt login', sub { $node->query('SELECT 1')->{
 	'later logins do not wait');
 is($node->query('TABLE t')->{sqlstate}, '25006', 'a linearizable read is refused too');
 ok($node->query(q{SET quorum.read_consistency = 'local'; TABLE t})->{ok}, 'a local read works');
-like($node->query('NOTIFY news')->{stderr}, qr/WARNING.*this node only/, 'NOTIFY warns that it stays local');
+is_deeply([ @{ $node->query('NOTIFY news') }{qw(sqlstate stderr)} ], [ '', '' ], 'NOTIFY is local work');
 
 done_testing();

@@ -135,5 +135,13 @@ $leader->sql(q{NOTIFY news, 'here'; INSERT INTO t VALUES (20, 'told')});
 is(heard($leader, $listener), 'here / row 20', 'and on the writer it is as on one server');
 
 $cluster->assert_same_digest('t');
+
+# ---- without a quorum
+$leader->sql(q{SELECT quorum.set_writes('any')}, timeout => 60);
+$cluster->wait_applied;
+$_->stop foreach $cluster->followers;
+QuorumCluster::wait_until('the loss of the quorum', sub { $leader->status('has_quorum') eq 'f' });
+like($leader->query('NOTIFY news')->{stderr}, qr/WARNING.*this node only/, 'NOTIFY warns that it stays local');
+$cluster->skip_final_comparison('two nodes are stopped');
 $_->finish foreach @listeners, $listener;
 done_testing();
