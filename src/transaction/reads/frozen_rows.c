@@ -62,7 +62,7 @@ is_on_follower(void)
 static bool
 expects_no_rows(void)
 {
-	return strcmp(application_name, "pg_dump") == 0 || (IsBackgroundWorker && !IsParallelWorker());
+	return strcmp(application_name, "pg_dump") == 0 || (MyBackendType == B_BG_WORKER && !IsParallelWorker());
 }
 
 static void

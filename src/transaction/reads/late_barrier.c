@@ -11,11 +11,13 @@
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "storage/sinvaladt.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
+#include "base/util/require.h"
 #include "ipc/positions/position.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/exact_snapshot.h"
@@ -128,7 +130,7 @@ require_read_index(Snapshot snapshot)
 	uint64		position;
 
 	/* Otherwise read_index would be an earlier statement's. */
-	Assert(has_waited);
+	Require(has_waited);
 	if (!position_is_current(snapshot, read_index, &position))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -250,7 +252,7 @@ late_barrier_inform_workers(const QueryDesc *query)
 static void
 renew_after_wait(QueryDesc *query)
 {
-	Assert(has_waited);
+	Require(has_waited);
 	if (!exact_snapshot_is_newest(query->snapshot))
 		renew_query_snapshot(query);
 	snapshot_mark_covered(query->snapshot);
