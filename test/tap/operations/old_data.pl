@@ -148,7 +148,9 @@ sub check_node
 	is($node->sql($ROWS), '1 2 3 4', 'it has the rows');
 	is($node->sql('SELECT min(added) FROM t'), 7, 'and the new column') if $has{ddl};
 	is($node->sql(q{SELECT quorum.get('key')}), 2, 'and the key') if $has{keys};
-	is($node->sql('SHOW lock_timeout'), '7h', 'and the stored setting') if $has{settings};
+
+	# A node writes it to its files within seconds, and may have crashed before that.
+	ok($node->poll_query_until('postgres', 'SHOW lock_timeout', '7h'), 'and the stored setting') if $has{settings};
 	is($node->sql("$ROWS; $VERSION", dbname => 'shop'), "1 2\n1.5", 'and the other database') if $has{databases};
 	is($node->sqlstate('SET ROLE reader; TABLE quorum.stats'), '42501', 'what was revoked stays revoked');
 	unlike(slurp_file($node->logfile), qr/resync\b/, 'without a resync');
