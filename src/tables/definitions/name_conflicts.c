@@ -23,10 +23,12 @@
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/util/attempt.h"
 #include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
+#include "log/rows/table_rows.h"
 #include "tables/apply_internal.h"
 #include "tables/definitions/defined_table.h"
 #include "tables/definitions/name_conflicts.h"
@@ -178,7 +180,7 @@ name_conflict_is_in_use(Oid relid)
 
 /* Only the table's owner can read the copy, because it has no policies. */
 static void
-save_rows(Oid relid, const char *columns)
+copy_rows(Oid relid, const char *columns)
 {
 	char	   *name = qualified_name_of(relid);
 	char	   *schema;
@@ -201,6 +203,30 @@ save_rows(Oid relid, const char *columns)
 					name, copy_name),
 			 errdetail("The table gets the cluster's rows, and keeps its own indexes, triggers, policies and "
 					   "privileges. The saved rows are dropped if the cluster has all of them.")));
+}
+
+/* A table that cannot be read is replaced all the same, since that is how a damaged copy is repaired. */
+static void
+save_rows(Oid relid, const char *columns)
+{
+	Attempt		attempt;
+
+	attempt_begin(&attempt);
+	PG_TRY();
+	{
+		copy_rows(relid, columns);
+		attempt_keep(&attempt);
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = attempt_failed(&attempt);
+
+		if (!check_says_damaged(error->sqlerrcode))
+			ReThrowError(error);
+		ereport(WARNING,
+				(errmsg("could not save the rows of damaged table %s: %s", qualified_name_of(relid), error->message)));
+	}
+	PG_END_TRY();
 }
 
 void

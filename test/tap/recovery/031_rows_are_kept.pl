@@ -353,7 +353,9 @@ indexes_are_whole($victim, 'after the copy of a damaged table');
 	QuorumCluster::wait_until('the list to be gone', sub { !-e $mark });
 	$reader->run('COMMIT');
 	QuorumCluster::wait_until('the initial sync to fail', sub { log_since($victim, $log_position) =~ /ERROR:/ });
-	unlike(log_since($victim, $log_position), qr/were saved in|local objects block|could not create file/,
+
+	# It has looked the first table up in the list before its wait, and so saves that table's rows.
+	unlike(log_since($victim, $log_position), qr/were saved in.*were saved in|local objects block|could not create file/s,
 		'the initial sync does not go on without that list');
 	kill('CONT', $consensus);
 	is($caller->outcome, '00000', 'the node leaves') or diag($caller->error);
