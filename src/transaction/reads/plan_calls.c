@@ -71,6 +71,14 @@ aggregate_kinds(Oid aggregate)
 	return kinds;
 }
 
+/* Every dump calls these, so like a user's they need a quorum only if they reach a replicated table. */
+static bool
+serves_dumps(Form_pg_proc own_function)
+{
+	return strcmp(NameStr(own_function->proname), "dump_services") == 0 ||
+		strcmp(NameStr(own_function->proname), "check_dump_access") == 0;
+}
+
 pg_attribute_hot uint32
 function_call_kinds(Oid function)
 {
@@ -93,7 +101,7 @@ function_call_kinds(Oid function)
 		kinds |= CALL_SHARES_SNAPSHOT;
 
 	/* Our own must answer on a lagging node, except for the services in PL/pgSQL. */
-	if (kinds != 0 && form->pronamespace == get_namespace_oid("quorum", true))
+	if (kinds != 0 && form->pronamespace == get_namespace_oid("quorum", true) && !serves_dumps(form))
 		kinds = is_compiled || form->prolang == SQLlanguageId ? 0 : kinds | CALL_SERVICE;
 	if (form->prokind == PROKIND_AGGREGATE)
 		kinds = aggregate_kinds(function);
