@@ -390,7 +390,7 @@ sub _databases
 	return split(/\n/, $machine->sql(q{SELECT datname FROM pg_database WHERE datname !~ '^pg_quorum_'}));
 }
 
-sub _rejoin_in_one_call
+sub _call_rejoin
 {
 	my ($cluster, $machine, $arguments) = @_;
 	my $call = "CALL quorum.rejoin_cluster($arguments)";
@@ -405,26 +405,13 @@ sub _rejoin_in_one_call
 	return;
 }
 
-# As in the runbook of release 1.3.
-sub _rejoin_in_steps
-{
-	my ($cluster, $machine, $arguments) = @_;
-	$cluster->ctl($cluster->leader, [ 'remove', $machine->name ]);
-	$cluster->check_passed_over($machine, 'after its removal');
-	$machine->sql('SELECT quorum.leave_cluster(force => true)');
-	$cluster->check_passed_over($machine, 'after leave_cluster()');
-	return $machine->sql("SELECT quorum.join_cluster($arguments, keep_rows => true)");
-}
-
 sub rejoin
 {
 	my ($cluster, $machine) = @_;
 	_switch_away_from($cluster, $machine);
 	my $leader = $cluster->leader;
 	my ($own, $via) = map { $cluster->conninfo_of($_) } $machine, $leader;
-	my $has_procedure = $machine->sql(q{SELECT to_regproc('quorum.rejoin_cluster')});
-	my $method = $has_procedure ? \&_rejoin_in_one_call : \&_rejoin_in_steps;
-	$method->($cluster, $machine, "'$machine->{name}', '$own', via => '$via'");
+	_call_rejoin($cluster, $machine, "'$machine->{name}', '$own', via => '$via'");
 
 	my %is_replicated = map { $_ => 1 } _databases($leader);
 	is_deeply([ grep { !$is_replicated{$_} } _databases($machine) ], [], 'the rejoin leaves no duplicate databases');

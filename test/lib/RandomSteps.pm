@@ -11,7 +11,7 @@ RandomSteps - chooses the steps of an operator's random test, and runs them
 =head1 DESCRIPTION
 
 SEED=n and ROUNDS=n choose the steps, or STEPS lists them.  Without either, the C<fixed> steps run.  The steps in
-C<first> precede them all.  RELEASE=1.4 tests the library and quorumctl of that release.
+C<first> precede them all.  RELEASE=1.5 tests the library and quorumctl of that release.
 
 A step is PROCEDURE:MACHINE[:CHANGE][:kill=N|:twice].  In the table of procedures, C<changes> lists the changes that
 one accepts, of which the first is the default, and C<lines> says about how many lines its longest command prints.

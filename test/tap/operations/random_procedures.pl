@@ -2,7 +2,7 @@
 # The procedures of the runbook, in random order, on one ageing cluster under a writing client.
 #
 # SEED=n and ROUNDS=n choose the steps, or STEPS="tls:n1 replace:n2:kill=5" lists them; see test/lib/Procedures.pm.
-# Without either, a few fixed steps run.  RELEASE=1.3 tests the library and quorumctl of that release.
+# Without either, a few fixed steps run.  RELEASE=1.5 tests the library and quorumctl of that release.
 use strict;
 use warnings;
 use lib 'test/lib';
