@@ -16,6 +16,7 @@
 #include "utils/rel.h"
 
 #include "base/catalog/extension_version.h"
+#include "base/util/compat.h"
 
 int
 compare_versions(const char *one, const char *other)
@@ -43,7 +44,7 @@ extension_age(void)
 	if (HeapTupleIsValid(row = systable_getnext(scan)))
 	{
 		bool		is_null;
-		Datum		version = heap_getattr(row, Anum_pg_extension_extversion, RelationGetDescr(catalog), &is_null);
+		Datum		version = column_of_row(row, Anum_pg_extension_extversion, RelationGetDescr(catalog), &is_null);
 		int			order = compare_versions(TextDatumGetCString(version), PREVIOUS_RELEASE);
 
 		age = order < 0 ? EXTENSION_OUTDATED : order == 0 ? EXTENSION_PREVIOUS : EXTENSION_CURRENT;
