@@ -37,11 +37,10 @@ worker_frame_buffer(size_t size)
 void
 links_send(const PaxosOutMessage *out)
 {
-	int			frame_version = TRANSPORT_FRAME_VERSION(transport_peer_version(out->to));
-	size_t		size = paxos_message_size(out->message, frame_version);
+	size_t		size = paxos_message_size(out->message);
 	uint8	   *frame = worker_frame_buffer(size);
 
-	size = paxos_message_encode(out->message, frame_version, frame, worker.frame_capacity);
+	size = paxos_message_encode(out->message, frame, worker.frame_capacity);
 	(void) transport_send(out->to, frame, size, !paxos_message_has_values(out->message));
 }
 

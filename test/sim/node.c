@@ -15,7 +15,6 @@
  */
 #include "sim.h"
 
-#define FRAME_VERSION_OF_1_4 6
 #define FAR_SEQUENCE 4070		/* soon wraps round in tables of 4096, as if this start had proposed for a while */
 
 uint64_t
@@ -136,13 +135,6 @@ sim_node_keep_busy(Sim *sim, SimNode *node, SimTime duration)
 
 /* ---- effects ---- */
 
-/* Such a node is bound by the leader's lease, but its frames neither ask for a share nor grant one. */
-static bool
-runs_1_4(const Sim *sim, const SimNode *node)
-{
-	return sim->seed % 5 == 1 && sim_mix(sim->seed + node->incarnation, node->id) % 3 == 0;
-}
-
 /* A fifth of the schedules have no follower leases.  In the others, a node's setting changes now and then. */
 static bool
 wants_lease(const Sim *sim, const SimNode *node)
@@ -150,22 +142,12 @@ wants_lease(const Sim *sim, const SimNode *node)
 	return sim->seed % 5 != 0 && sim_mix(sim->seed + sim->now / SIM_MS(2000), node->id) % 4 != 0;
 }
 
-/* What both understand; now and then less than that, as on a link that was made before one of them was upgraded. */
-static int
-frame_version(Sim *sim, const SimNode *from, const SimNode *to)
-{
-	if (from->is_old || to->is_old || (sim->faulty && sim_chance(sim, sim->plan.old_frame_chance)))
-		return PAXOS_OLDEST_FRAME_VERSION;
-	return runs_1_4(sim, from) || runs_1_4(sim, to) ? FRAME_VERSION_OF_1_4 : PAXOS_FRAME_VERSION;
-}
-
 static void
 send_message(Sim *sim, SimNode *node, const PaxosOutMessage *out)
 {
-	int			version = frame_version(sim, node, &sim->nodes[out->to]);
-	size_t		size = paxos_message_size(out->message, version);
+	size_t		size = paxos_message_size(out->message);
 	uint8_t    *frame = malloc(size);
-	size_t		written = paxos_message_encode(out->message, version, frame, size);
+	size_t		written = paxos_message_encode(out->message, frame, size);
 
 	sim_check(sim, written == size && size <= PAXOS_MAX_FRAME_BYTES, "encoded_size_is_true",
 			  "size and bytes written", size, written);
@@ -306,11 +288,6 @@ take_frame(Sim *sim, SimNode *node, SimFrame *frame)
 	PaxosEvent	event = {.type = PAXOS_EVENT_MESSAGE, .peer_id = frame->from, .message = message};
 	bool		alive = true;
 
-	if (!frame->garbled && node->is_old && frame->bytes[2] > PAXOS_OLDEST_FRAME_VERSION)
-	{
-		sim_frame_release(frame);	/* sent before it was started with the older build: no link outlives that */
-		return true;
-	}
 	sim_trace(sim, frame->garbled ? "garbled" : "receive", node->id, frame->from, frame->length, 0);
 	if (frame->garbled)
 		sim_check(sim, message == NULL && why != NULL, "garbled_frame_refused", "length and sender", frame->length, frame->from);
@@ -523,19 +500,9 @@ draw_clock(Sim *sim, SimNode *node)
 	node->clock_speed = how == 0 ? -most : how == 1 ? most : (int32_t) sim_below(sim, 2 * (uint64_t) most + 1) - most;
 }
 
-/* The release promises nothing to those who have leases.  Nobody goes back to it within the time for which the newer build was bound. */
-static bool
-draw_old_build(Sim *sim, const SimNode *node)
-{
-	bool		may_be_old = node->is_old || node->crashed_at == 0 || sim->now - node->crashed_at > 2 * SIM_MS(sim->plan.lease_ms);
-
-	return sim->faulty && sim_chance(sim, sim->plan.old_share) && may_be_old;
-}
-
 void
 sim_node_start(Sim *sim, SimNode *node)
 {
-	uint32_t	lease_ms = (node->is_old = draw_old_build(sim, node)) ? 0 : sim->plan.lease_ms;
 	PaxosSettings settings = {
 		.node_id = node->id, .incarnation = ++node->incarnation % 2 == 0 ? 0 : node->incarnation,
 		.heartbeat_interval_ms = sim->plan.heartbeat_interval_ms,
@@ -543,7 +510,7 @@ sim_node_start(Sim *sim, SimNode *node)
 		.window_slots = sim->plan.window_slots, .window_bytes = sim->plan.window_bytes,
 		.max_outstanding_proposals = sim->plan.max_outstanding,
 		.resend_interval_ms = sim->plan.resend_interval_ms,
-		.lease_ms = lease_ms, .longest_lease_ms = lease_ms, .clock_drift_percent = sim->plan.clock_drift_percent
+		.lease_ms = sim->plan.lease_ms, .longest_lease_ms = sim->plan.lease_ms, .clock_drift_percent = sim->plan.clock_drift_percent
 	};
 	PaxosEffects effects;
 

@@ -139,8 +139,6 @@ draw_host(Sim *sim)
 	plan->election_timeout_ms = plan->heartbeat_interval_ms * DRAW(4, 5, 8);
 	plan->lease_ms = plan->election_timeout_ms * DRAW(0, 2, 4, 4, 5, 5) / 4;
 	plan->clock_drift_percent = DRAW(1, 5, 10, 20, 20);
-	plan->old_share = DRAW(0, 0, 0, SIM_MILLION / 5, SIM_MILLION / 2);
-	plan->old_frame_chance = DRAW(0, 0, 0, SIM_MILLION / 10, SIM_MILLION / 2);
 	plan->window_slots = DRAW(16, 16, 32, 64, 256);
 	plan->window_bytes = DRAW(2000, 20000, 1000000);
 	plan->max_outstanding = DRAW(1, 8, 8, 64, 300);

@@ -74,8 +74,6 @@ typedef struct SimPlan
 	uint32_t	election_timeout_ms;
 	uint32_t	lease_ms;		/* 0: no leases */
 	uint32_t	clock_drift_percent;	/* clocks are up to so much faster or slower than time */
-	uint32_t	old_share;		/* of the starts: with the build of the release, which knows no leases */
-	uint32_t	old_frame_chance;	/* of a frame between two others */
 	uint32_t	window_slots;
 	uint64_t	window_bytes;
 	uint32_t	max_outstanding;
@@ -302,7 +300,6 @@ typedef struct SimNode
 	SimTime		clock_begin;	/* … which was then … */
 	int32_t		clock_speed;	/* … and how much faster than time it runs, in parts per million */
 	SimTime		crashed_at;
-	bool		is_old;			/* it runs the release */
 	SimTime		wake_at;		/* 0: none scheduled */
 	SimTime		deadline;
 	SimTime		paused_until;

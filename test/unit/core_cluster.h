@@ -76,7 +76,6 @@ typedef struct Cluster
 	bool		cut[CLUSTER_NODES + 1][CLUSTER_NODES + 1];	/* from, to */
 	bool		starved[CLUSTER_NODES + 1];	/* gets no values */
 	uint32_t	farther_ms[CLUSTER_NODES + 1];	/* frames to it take so much longer */
-	bool		sends_old_frames[CLUSTER_NODES + 1];	/* of the release's version */
 	Frame	   *frames;
 	size_t		frame_count;
 	size_t		allocated;
@@ -165,19 +164,13 @@ queue_frame(uint32_t from, uint32_t to, const uint8_t *bytes, size_t length)
 	memcpy(frame->bytes, bytes, length);
 }
 
-static inline int
-frame_version(uint32_t from)
-{
-	return cluster.sends_old_frames[from] ? PAXOS_OLDEST_FRAME_VERSION : PAXOS_FRAME_VERSION;
-}
-
 static inline void
 send_message(uint32_t from, uint32_t to, const PaxosMessage *message)
 {
-	size_t		length = paxos_message_size(message, frame_version(from));
+	size_t		length = paxos_message_size(message);
 	uint8_t    *bytes = malloc(length);
 
-	if (paxos_message_encode(message, frame_version(from), bytes, length) != length)
+	if (paxos_message_encode(message, bytes, length) != length)
 		abort();
 	cluster.nodes[from].sent[message->type]++;
 	queue_frame(from, to, bytes, length);
@@ -674,10 +667,10 @@ same_log(uint32_t a, uint32_t b)
 static inline void
 inject(uint32_t from, uint32_t to, const PaxosMessage *message)
 {
-	size_t		length = paxos_message_size(message, frame_version(from));
+	size_t		length = paxos_message_size(message);
 	Frame		frame = {from, to, length, malloc(length), 0};
 
-	paxos_message_encode(message, frame_version(from), frame.bytes, length);
+	paxos_message_encode(message, frame.bytes, length);
 	receive(&frame);
 	free(frame.bytes);
 }

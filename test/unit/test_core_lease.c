@@ -179,23 +179,6 @@ early_prepare_is_answered_later(void)
 	stop_cluster();
 }
 
-/* As on a link that began with an older version of the handshake. */
-static void
-old_frames_bind_and_release_nobody(void)
-{
-	PaxosMessage heartbeat;
-
-	start_with_leases(3);
-	cluster.sends_old_frames[1] = true;
-	heartbeat = heartbeat_of(1, 0, cluster.now_ms, 0);
-	inject(1, 2, &heartbeat);
-	ok(!promises(2, 3, (PaxosBallot) {heartbeat.ballot.round + 1, 3}), "a heartbeat in a frame of the release releases nobody");
-	run(LEASE_MS + 5);
-	ok(status_of(1).role == PAXOS_LEADER && !has_lease(1), "and its answer binds nobody: the lease ends though all is well");
-	ok(promises(2, 3, (PaxosBallot) {heartbeat.ballot.round + 1, 3}), "so who gave it may promise another");
-	stop_cluster();
-}
-
 /* The target hears of it, and is cut off; the leader goes on. */
 static void
 answers_from_before_a_hand_over(void)
@@ -229,6 +212,10 @@ answers_from_before_a_hand_over(void)
 	ok(!has_lease(1), "a late answer to a heartbeat from before is no lease");
 	report.sent_ms = cluster.now_ms;
 	run(2);
+	report.lease_ms = 0;
+	inject(3, 1, &report);
+	ok(!has_lease(1), "nor is an answer that promises nothing");
+	report.lease_ms = lease_ms;
 	inject(3, 1, &report);
 	ok(has_lease(1), "one to a later heartbeat is");
 	stop_cluster();
@@ -403,7 +390,6 @@ main(void)
 	another_leader_does_not_set_free();
 	late_release_sets_nobody_free();
 	early_prepare_is_answered_later();
-	old_frames_bind_and_release_nobody();
 	answers_from_before_a_hand_over();
 	leader_of_an_old_configuration();
 	sole_voter_starts_at_once();

@@ -194,7 +194,7 @@ answer_to(const PaxosReadState *state, uint32_t from, PaxosBallot ballot, PaxosM
 	uint8_t		frame[64];
 	static uint8_t bytes[64];
 	const char *why;
-	size_t		frame_length = paxos_message_encode(&probe, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	size_t		frame_length = paxos_message_encode(&probe, frame, sizeof(frame));
 	size_t		length = paxos_answer_probe(state, from, frame, frame_length, bytes, sizeof(bytes));
 
 	if (length > 0)

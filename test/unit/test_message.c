@@ -157,14 +157,14 @@ static void
 each_message_comes_back(PaxosMessageType type)
 {
 	PaxosMessage message = example(type);
-	size_t		length = paxos_message_size(&message, PAXOS_FRAME_VERSION);
+	size_t		length = paxos_message_size(&message);
 	uint8_t    *frame = malloc(length + 1);
 	const char *why;
 	char		name[100];
 	bool		all_refused = true;
 
 	snprintf(name, sizeof(name), "%s comes back as it was", type_names[type]);
-	ok(paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, length - 1) == 0 && paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, length) == length &&
+	ok(paxos_message_encode(&message, frame, length - 1) == 0 && paxos_message_encode(&message, frame, length) == length &&
 	   message_decode(&decoded, decoded_entries, frame, length, &why) && same_message(&message, &decoded), name);
 
 	for (size_t cut = 0; cut < length; cut++)
@@ -191,7 +191,7 @@ static void
 forged_frames_do_no_harm(PaxosMessageType type)
 {
 	PaxosMessage message = example(type);
-	size_t		length = paxos_message_size(&message, PAXOS_FRAME_VERSION);
+	size_t		length = paxos_message_size(&message);
 	uint8_t    *frame = malloc(length);
 	uint64_t	random = 4711 + type;
 	char		name[100];
@@ -199,7 +199,7 @@ forged_frames_do_no_harm(PaxosMessageType type)
 
 	for (int round = 0; round < 20000; round++)
 	{
-		paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, length);
+		paxos_message_encode(&message, frame, length);
 		for (int change = round % 3; change >= 0; change--)
 		{
 			random = random * UINT64_C(6364136223846793005) + 1;
@@ -226,30 +226,30 @@ insane_fields_are_refused(void)
 	size_t		length;
 
 	message.first_slot = 0;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "a prepare without a slot is refused");
 	message = example(PAXOS_MESSAGE_PREPARE);
 	message.ballot.round = 0;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "a prepare without a ballot is refused");
 	message = example(PAXOS_MESSAGE_ACCEPT);
 	message.first_slot = PAXOS_MAX_NUMBER - 1;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "slots that run out of range are refused");
 	message = example(PAXOS_MESSAGE_REPORT);
 	message.ranges[0] = (PaxosSlotRange) {5, 4};
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "a range that ends before it begins is refused");
 	message = example(PAXOS_MESSAGE_FORWARD);
 	message.entries = mixed_entries;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "a no-op is not forwarded");
 	message = example(PAXOS_MESSAGE_HEARTBEAT);
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	frame[2] = PAXOS_FRAME_VERSION + 1;
 	seal(frame, length);
 	ok(!decodes(frame, length), "a newer version is refused");
-	frame[2] = PAXOS_OLDEST_FRAME_VERSION - 1;
+	frame[2] = PAXOS_FRAME_VERSION - 1;
 	seal(frame, length);
 	ok(!decodes(frame, length), "an older version is refused");
 	frame[2] = PAXOS_FRAME_VERSION;
@@ -258,27 +258,27 @@ insane_fields_are_refused(void)
 	ok(!decodes(frame, length), "an unknown type is refused");
 }
 
-/* Their checksums were made by the release, extension 1.0: a cluster whose nodes are upgraded one by one depends on them. */
+/* Their checksums were made by release 1.5: a cluster whose nodes are upgraded one by one depends on them. */
 static void
 frames_are_as_released(void)
 {
 	static const uint32_t crc_of[PAXOS_MESSAGE_TYPE_END] = {
-		[PAXOS_MESSAGE_PRE_VOTE] = 0x519E24E1,
-		[PAXOS_MESSAGE_PRE_VOTE_ANSWER] = 0x98F14417,
-		[PAXOS_MESSAGE_PREPARE] = 0x402C49F1,
-		[PAXOS_MESSAGE_PROMISE] = 0xC0E9D3BC,
-		[PAXOS_MESSAGE_REFUSAL] = 0x57B35206,
-		[PAXOS_MESSAGE_ACCEPT] = 0xB457521F,
-		[PAXOS_MESSAGE_REPORT] = 0xCF3C5E6C,
-		[PAXOS_MESSAGE_HEARTBEAT] = 0x45983A97,
-		[PAXOS_MESSAGE_LEARN] = 0xB2DE9F78,
-		[PAXOS_MESSAGE_FORWARD] = 0xB3A14565,
-		[PAXOS_MESSAGE_READ_REQUEST] = 0xB1C53630,
-		[PAXOS_MESSAGE_READ_ANSWER] = 0xB0B948F5,
-		[PAXOS_MESSAGE_FORWARD_AGAIN] = 0xC63C6425,
-		[PAXOS_MESSAGE_TRIMMED] = 0x52DA7267,
-		[PAXOS_MESSAGE_HAND_OVER] = 0x330534B5,
-		[PAXOS_MESSAGE_READ_PROBE] = 0x87BB26E8
+		[PAXOS_MESSAGE_PRE_VOTE] = 0x0AC32CFF,
+		[PAXOS_MESSAGE_PRE_VOTE_ANSWER] = 0xD90D46EB,
+		[PAXOS_MESSAGE_PREPARE] = 0xBDC55E53,
+		[PAXOS_MESSAGE_PROMISE] = 0x1EA05660,
+		[PAXOS_MESSAGE_REFUSAL] = 0x164F50FA,
+		[PAXOS_MESSAGE_ACCEPT] = 0x5D89AE3B,
+		[PAXOS_MESSAGE_REPORT] = 0xC41BF22C,
+		[PAXOS_MESSAGE_HEARTBEAT] = 0x4E981BB7,
+		[PAXOS_MESSAGE_LEARN] = 0x6FD65A78,
+		[PAXOS_MESSAGE_FORWARD] = 0x74D3CFA4,
+		[PAXOS_MESSAGE_READ_REQUEST] = 0x19CB9CBC,
+		[PAXOS_MESSAGE_READ_ANSWER] = 0xF33464B3,
+		[PAXOS_MESSAGE_FORWARD_AGAIN] = 0xD8EE6073,
+		[PAXOS_MESSAGE_TRIMMED] = 0xFAD4D8EB,
+		[PAXOS_MESSAGE_HAND_OVER] = 0x421FC44D,
+		[PAXOS_MESSAGE_READ_PROBE] = 0xDCE62EF6
 	};
 	uint8_t		frame[512];
 	bool		same = true;
@@ -286,7 +286,7 @@ frames_are_as_released(void)
 	for (int type = 1; type < PAXOS_MESSAGE_TYPE_END; type++)
 	{
 		PaxosMessage message = example((PaxosMessageType) type);
-		size_t		length = paxos_message_encode(&message, PAXOS_OLDEST_FRAME_VERSION, frame, sizeof(frame));
+		size_t		length = paxos_message_encode(&message, frame, sizeof(frame));
 		uint32_t	crc = (uint32_t) frame[length - 4] << 24 | (uint32_t) frame[length - 3] << 16 | (uint32_t) frame[length - 2] << 8 |
 			frame[length - 1];
 
@@ -298,27 +298,26 @@ frames_are_as_released(void)
 	ok(same, "frames are byte for byte what the release sends");
 }
 
-/* The release teaches what has left its memory in frames of version 2: an upgraded node that was away for long has no other teacher. */
+/* Release 1.5 marks three types as version 5. */
 static void
-released_journals_teach(void)
+frames_marked_as_version_5(void)
 {
 	uint8_t		frame[512];
-	const char *why;
-	bool		others_are_refused = true;
+	bool		only_those_are_taken = true;
 
 	for (int type = 1; type < PAXOS_MESSAGE_TYPE_END; type++)
 	{
 		PaxosMessage message = example((PaxosMessageType) type);
-		size_t		length = paxos_message_encode(&message, PAXOS_OLDEST_FRAME_VERSION, frame, sizeof(frame));
+		size_t		length = paxos_message_encode(&message, frame, sizeof(frame));
 
-		frame[2] = 2;
+		frame[2] = 5;
 		seal(frame, length);
-		if (type == PAXOS_MESSAGE_LEARN)
-			ok(message_decode(&decoded, decoded_entries, frame, length, &why) && same_message(&message, &decoded), "what the release teaches from its journal is learned");
+		if (type == PAXOS_MESSAGE_LEARN || type == PAXOS_MESSAGE_TRIMMED || type == PAXOS_MESSAGE_READ_ANSWER)
+			only_those_are_taken &= decodes(frame, length) && same_message(&message, &decoded);
 		else
-			others_are_refused &= !decodes(frame, length);
+			only_those_are_taken &= !decodes(frame, length);
 	}
-	ok(others_are_refused, "nothing else is taken in such a frame");
+	ok(only_those_are_taken, "LEARN, TRIMMED and READ_ANSWER are taken in version 5, and no other type");
 }
 
 /* What a journal holds durably goes with promises, reports and heartbeats. */
@@ -335,33 +334,30 @@ positions_travel(PaxosMessageType type)
 	message.mark_count = is_heartbeat ? 2 : 0;
 	message.marks[0] = (PaxosDurableMark) {7, 3, UINT64_MAX};
 	message.marks[1] = (PaxosDurableMark) {8, UINT64_MAX, 1};
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	snprintf(name, sizeof(name), "%s tells how far journals are durable", type_names[type]);
 	ok(decodes(frame, length) && decoded.durable_position == message.durable_position && decoded.mark_count == message.mark_count &&
 	   (!is_heartbeat || (decoded.marks[0].node_id == 7 && decoded.marks[0].incarnation == 3 && decoded.marks[0].position == UINT64_MAX && decoded.marks[1].position == 1)), name);
 	if (is_heartbeat)
 	{
 		message.mark_count = PAXOS_MAX_MEMBERS;
-		length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+		length = paxos_message_encode(&message, frame, sizeof(frame));
 		frame[length - 4 - PAXOS_MAX_MEMBERS * 20 - 1] = PAXOS_MAX_MEMBERS + 1;
 		seal(frame, length);
 		ok(!decodes(frame, length), "more marks than there can be members are refused");
 	}
 }
 
-/* What the release does not send must not look as if it had said 0. */
 static void
 leases_travel(void)
 {
 	uint8_t		frame[512];
 	PaxosMessage message = example(PAXOS_MESSAGE_HEARTBEAT);
-	size_t		length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	size_t		length = paxos_message_encode(&message, frame, sizeof(frame));
 
-	ok(decodes(frame, length) && decoded.tells_lease && decoded.lease_ms == 200, "a heartbeat says for how long its answer binds");
-	length = paxos_message_encode(&message, PAXOS_OLDEST_FRAME_VERSION, frame, sizeof(frame));
-	ok(decodes(frame, length) && !decoded.tells_lease && decoded.sent_ms == 12345, "one in a frame of the release says nothing of that");
+	ok(decodes(frame, length) && decoded.lease_ms == 200, "a heartbeat says for how long its answer binds");
 	message.lease_ms = PAXOS_MAX_NUMBER;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "a time that cannot be is refused");
 }
 
@@ -373,10 +369,10 @@ delivered_by_all_travels(void)
 	size_t		length;
 
 	message.delivered_slot = 5;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(decodes(frame, length) && decoded.delivered_slot == 5, "a heartbeat tells what all have delivered");
 	message.delivered_slot = PAXOS_MAX_NUMBER;
-	length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, sizeof(frame));
+	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "a slot that cannot be is refused");
 }
 
@@ -389,7 +385,7 @@ large_frames(void)
 	PaxosMessageEntry entry = {.slot = 1, .kind = PAXOS_VALUE_DATA, .id = {1, 1, 1}, .bytes = bytes, .length = PAXOS_MAX_VALUE_BYTES};
 	PaxosMessage message = {.type = PAXOS_MESSAGE_ACCEPT, .ballot = {1, 1}, .first_slot = 1, .entry_count = 1, .entries = &entry};
 	const char *why;
-	size_t		length = paxos_message_encode(&message, PAXOS_FRAME_VERSION, frame, capacity);
+	size_t		length = paxos_message_encode(&message, frame, capacity);
 
 	ok(length > 0 && length <= PAXOS_MAX_FRAME_BYTES && message_decode(&decoded, decoded_entries, frame, length, &why),
 	   "the longest value fits a frame");
@@ -426,18 +422,6 @@ configurations(void)
 	ok(paxos_config_decode(&back, buffer, sizeof(buffer)) == 0, "too many members are refused");
 }
 
-static void
-frames_of_1_4_have_no_follower_lease(PaxosMessageType type, size_t added_bytes)
-{
-	uint8_t		frame[512];
-	PaxosMessage message = example(type);
-	size_t		length = paxos_message_encode(&message, 6, frame, sizeof(frame));
-
-	message.holder_ms = message.number = 0;
-	ok(length + added_bytes == paxos_message_size(&message, 7) && decodes(frame, length) && same_message(&message, &decoded),
-	   "a frame of version 6 lacks only the follower lease");
-}
-
 int
 main(void)
 {
@@ -450,13 +434,11 @@ main(void)
 	}
 	insane_fields_are_refused();
 	frames_are_as_released();
-	released_journals_teach();
+	frames_marked_as_version_5();
 	positions_travel(PAXOS_MESSAGE_PROMISE);
 	positions_travel(PAXOS_MESSAGE_REPORT);
 	positions_travel(PAXOS_MESSAGE_HEARTBEAT);
 	leases_travel();
-	frames_of_1_4_have_no_follower_lease(PAXOS_MESSAGE_REPORT, 8);
-	frames_of_1_4_have_no_follower_lease(PAXOS_MESSAGE_HEARTBEAT, 16);
 	delivered_by_all_travels();
 	large_frames();
 	configurations();

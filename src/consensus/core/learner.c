@@ -317,7 +317,7 @@ paxos_encode_trimmed(PaxosCore *core, PaxosSlot first_held_slot, uint8_t *buffer
 
 	PAXOS_ASSERT(first_held_slot > 1);
 	trimmed->first_slot = first_held_slot;
-	return paxos_message_encode(trimmed, PAXOS_OLDEST_FRAME_VERSION, buffer, capacity);
+	return paxos_message_encode(trimmed, buffer, capacity);
 }
 
 size_t
@@ -343,7 +343,7 @@ paxos_encode_learn(PaxosCore *core, PaxosSlot first_slot, PaxosValue *const *val
 		learn->entry_count++;
 		bytes += entry_bytes;
 	}
-	*frame_length = paxos_message_encode(learn, PAXOS_OLDEST_FRAME_VERSION, buffer, capacity);
+	*frame_length = paxos_message_encode(learn, buffer, capacity);
 	PAXOS_ASSERT(*frame_length > 0);	/* the host's buffer must hold one value's frame */
 	return learn->entry_count;
 }

@@ -25,8 +25,7 @@
  *		allowed.  Otherwise it would have to wait for the resend interval, which may be long.
  *	 6. A bound node rejects pre-votes, and campaigns only once its binding has expired
  *		(election.c).  This rule is only for speed.
- *	 7. A REPORT states how long its sender is bound, counted from the heartbeat that it answers.  A
- *		heartbeat in a frame of an older version neither binds nor releases a node.
+ *	 7. A REPORT states how long its sender is bound, counted from the heartbeat that it answers.
  *	 8. The lease lasts as long as a majority, including the leader, is bound.  It is computed again
  *		after each step, from the current configuration.  There is no lease before the leader is
  *		ready, or once it is no longer a voter.  A sole voter's lease never ends.
@@ -161,8 +160,6 @@ lease_deadline(const PaxosCore *core)
 void
 lease_on_heartbeat(PaxosCore *core, const PaxosMessage *message)
 {
-	if (!message->tells_lease)
-		return;
 	if (!ballot_equal(core->bound_ballot, message->ballot))
 	{
 		core->bound_to_none_ms = max_u64(core->bound_to_none_ms, core->bound_until_ms);

@@ -22,7 +22,6 @@
 #define BALLOT_BYTES 12
 #define PLAIN_ENTRY_BYTES 25
 #define MARK_BYTES 20
-#define JOURNAL_LEARN_VERSION 2	/* of what the release teaches from its journal; LEARN has the same fields in all versions */
 
 /* The fields in the order in which they stand in a frame. */
 enum
@@ -59,36 +58,18 @@ static const uint32_t message_fields[PAXOS_MESSAGE_TYPE_END] = {
 	[PAXOS_MESSAGE_REFUSAL] = FIELD_BALLOT | FIELD_PROMISED | FIELD_DELIVERED_SLOT | FIELD_FLAG,
 	[PAXOS_MESSAGE_ACCEPT] = FIELD_BALLOT | FIELD_FIRST_SLOT | FIELD_CHOSEN_SLOT | FIELD_ENTRIES,
 	[PAXOS_MESSAGE_REPORT] = FIELD_BALLOT | FIELD_ACCEPTED_SLOT | FIELD_DELIVERED_SLOT | FIELD_INCARNATION |
-		FIELD_ROUND | FIELD_SENT_MS | FIELD_DURABLE | FIELD_RANGES,
+		FIELD_ROUND | FIELD_SENT_MS | FIELD_DURABLE | FIELD_LEASE | FIELD_PERFORMED | FIELD_HOLDER | FIELD_RANGES,
 	[PAXOS_MESSAGE_HEARTBEAT] = FIELD_BALLOT | FIELD_CHOSEN_SLOT | FIELD_DELIVERED_SLOT | FIELD_ROUND |
-		FIELD_SENT_MS | FIELD_FLAG | FIELD_SERVES | FIELD_MARKS,
+		FIELD_SENT_MS | FIELD_NUMBER | FIELD_LEASE | FIELD_PERFORMED | FIELD_HOLDER | FIELD_FLAG | FIELD_SERVES | FIELD_MARKS,
 	[PAXOS_MESSAGE_LEARN] = FIELD_BALLOT | FIELD_FIRST_SLOT | FIELD_ENTRIES,
 	[PAXOS_MESSAGE_FORWARD] = FIELD_ENTRIES,
 	[PAXOS_MESSAGE_READ_REQUEST] = FIELD_NUMBER,
 	[PAXOS_MESSAGE_READ_ANSWER] = FIELD_BALLOT | FIELD_NUMBER | FIELD_READ_INDEX | FIELD_FLAG,
 	[PAXOS_MESSAGE_FORWARD_AGAIN] = FIELD_BALLOT,
 	[PAXOS_MESSAGE_TRIMMED] = FIELD_FIRST_SLOT,
-	[PAXOS_MESSAGE_HAND_OVER] = FIELD_BALLOT | FIELD_CHOSEN_SLOT,
+	[PAXOS_MESSAGE_HAND_OVER] = FIELD_BALLOT | FIELD_CHOSEN_SLOT | FIELD_SENT_MS,
 	[PAXOS_MESSAGE_READ_PROBE] = FIELD_BALLOT | FIELD_NUMBER
 };
-
-static const uint32_t message_fields_since_6[PAXOS_MESSAGE_TYPE_END] = {
-	[PAXOS_MESSAGE_REPORT] = FIELD_LEASE | FIELD_PERFORMED,
-	[PAXOS_MESSAGE_HEARTBEAT] = FIELD_LEASE | FIELD_PERFORMED,
-	[PAXOS_MESSAGE_HAND_OVER] = FIELD_SENT_MS
-};
-
-static const uint32_t message_fields_since_7[PAXOS_MESSAGE_TYPE_END] = {
-	[PAXOS_MESSAGE_REPORT] = FIELD_HOLDER,
-	[PAXOS_MESSAGE_HEARTBEAT] = FIELD_HOLDER | FIELD_NUMBER
-};
-
-static uint32_t
-fields_of(PaxosMessageType type, int frame_version)
-{
-	return message_fields[type] | (frame_version >= 6 ? message_fields_since_6[type] : 0) |
-		(frame_version >= 7 ? message_fields_since_7[type] : 0);
-}
 
 bool
 message_is_read_probe(const uint8_t *frame, size_t length)
@@ -187,9 +168,9 @@ paxos_message_has_values(const PaxosMessage *message)
 }
 
 size_t
-paxos_message_size(const PaxosMessage *message, int frame_version)
+paxos_message_size(const PaxosMessage *message)
 {
-	uint32_t	fields = fields_of(message->type, frame_version);
+	uint32_t	fields = message_fields[message->type];
 	size_t		size = HEADER_BYTES + CRC_BYTES;
 
 	if (fields & FIELD_BALLOT)
@@ -218,17 +199,17 @@ paxos_message_size(const PaxosMessage *message, int frame_version)
 
 /* Returns the bytes written; 0 if they do not fit. */
 size_t
-paxos_message_encode(const PaxosMessage *message, int frame_version, uint8_t *buffer, size_t capacity)
+paxos_message_encode(const PaxosMessage *message, uint8_t *buffer, size_t capacity)
 {
-	uint32_t	fields = fields_of(message->type, frame_version);
-	size_t		size = paxos_message_size(message, frame_version);
+	uint32_t	fields = message_fields[message->type];
+	size_t		size = paxos_message_size(message);
 	Writer		writer = {buffer, buffer + size};
 
-	PAXOS_ASSERT(size <= PAXOS_MAX_FRAME_BYTES && frame_version >= PAXOS_OLDEST_FRAME_VERSION && frame_version <= PAXOS_FRAME_VERSION);
+	PAXOS_ASSERT(size <= PAXOS_MAX_FRAME_BYTES);
 	if (size > capacity)
 		return 0;
 	put(&writer, PAXOS_WIRE_MAGIC, 2);
-	put(&writer, (uint64_t) frame_version, 1);
+	put(&writer, PAXOS_FRAME_VERSION, 1);
 	put(&writer, (uint64_t) message->type, 1);
 	put(&writer, size, 4);
 	if (fields & FIELD_BALLOT)
@@ -438,9 +419,9 @@ get_marks(Reader *reader, PaxosMessage *message)
 }
 
 static const char *
-get_fields(Reader *reader, int frame_version, PaxosMessage *message, PaxosMessageEntry *entries)
+get_fields(Reader *reader, PaxosMessage *message, PaxosMessageEntry *entries)
 {
-	uint32_t	fields = fields_of(message->type, frame_version);
+	uint32_t	fields = message_fields[message->type];
 	const char *why = NULL;
 
 	if (fields & FIELD_BALLOT)
@@ -479,11 +460,12 @@ get_fields(Reader *reader, int frame_version, PaxosMessage *message, PaxosMessag
 	return why;
 }
 
+/* Release 1.5 marks three types as version 5.  They have the same fields. */
 static bool
-is_known_version(int frame_version, uint8_t type)
+is_known_version(uint64_t version, uint8_t type)
 {
-	return (frame_version >= PAXOS_OLDEST_FRAME_VERSION && frame_version <= PAXOS_FRAME_VERSION) ||
-		(frame_version == JOURNAL_LEARN_VERSION && type == PAXOS_MESSAGE_LEARN);
+	return version == PAXOS_FRAME_VERSION ||
+		(version == 5 && (type == PAXOS_MESSAGE_LEARN || type == PAXOS_MESSAGE_TRIMMED || type == PAXOS_MESSAGE_READ_ANSWER));
 }
 
 bool
@@ -491,7 +473,6 @@ message_decode(PaxosMessage *message, PaxosMessageEntry *entries, const uint8_t 
 {
 	Reader		reader = {frame, frame + length, false};
 	Reader		trailer;
-	int			frame_version = 0;
 	uint64_t	type;
 
 	memset(message, 0, sizeof(*message));
@@ -500,7 +481,7 @@ message_decode(PaxosMessage *message, PaxosMessageEntry *entries, const uint8_t 
 		*why = "length out of range";
 	else if (get(&reader, 2) != PAXOS_WIRE_MAGIC)
 		*why = "not a frame of this protocol";
-	else if (!is_known_version(frame_version = (int) get(&reader, 1), frame[3]))
+	else if (!is_known_version(get(&reader, 1), frame[3]))
 		*why = "unknown protocol version";
 	if (*why != NULL)
 		return false;
@@ -518,8 +499,7 @@ message_decode(PaxosMessage *message, PaxosMessageEntry *entries, const uint8_t 
 		return false;
 
 	message->type = (PaxosMessageType) type;
-	message->tells_lease = frame_version >= 6;
-	*why = get_fields(&reader, frame_version, message, entries);
+	*why = get_fields(&reader, message, entries);
 	if (*why == NULL && (reader.failed || reader.at != reader.end))
 		*why = "wrong length of fields";
 	return *why == NULL;

@@ -9,7 +9,7 @@
  *
  *	 offset	 size
  *	 0		 2	   magic 0x5150 ("QP")
- *	 2		 1	   version, PAXOS_OLDEST_FRAME_VERSION to PAXOS_FRAME_VERSION
+ *	 2		 1	   version, PAXOS_FRAME_VERSION
  *	 3		 1	   type, PaxosMessageType
  *	 4		 4	   length of the frame, all of it
  *	 8		 …	   the type's fields in the order of the enum in message.c
@@ -19,11 +19,6 @@
  * preceded by a u32 count; an entry is u8 kind, u32 origin, u64 incarnation, u64 sequence, u32 length, bytes, in a PROMISE preceded by
  * u64 slot and a ballot.  In ACCEPT and LEARN entry i is of slot first_slot + i.
  * The marks of a HEARTBEAT are preceded by a u8 count; each is u32 node id, u64 incarnation, u64 position.
- *
- * Version 5 is that of the first release.  In version 6 HEARTBEAT and REPORT have lease_ms and performed_slot, behind all other numbers, and HAND_OVER has sent_ms.  Whoever sends a frame
- * names the version that its receiver understands; types that are the same in both are always taken in either.  The release marks a LEARN that it makes from its journal
- * as version 2, whoever receives it: that type, and no other, is taken in version 2 as well.
- * In version 7 HEARTBEAT and REPORT have holder_ms as their last number, and HEARTBEAT has `number`.
  */
 #ifndef PAXOS_MESSAGE_H
 #define PAXOS_MESSAGE_H
@@ -141,7 +136,6 @@ struct PaxosMessage
 	uint64_t	lease_ms;
 	uint64_t	holder_ms;		/* the follower's clock: now (REPORT), or when the lease of its incarnation `number` ends (HEARTBEAT) */
 	PaxosSlot	performed_slot; /* of the sender, or (HEARTBEAT) the least of all that are heard: see paxos_set_performed */
-	bool		tells_lease;	/* it came in a frame that has lease_ms, or sent_ms in HAND_OVER: what stands there counts, 0 too */
 	bool		flag;
 	bool		serves;
 	uint32_t	range_count;

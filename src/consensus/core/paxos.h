@@ -42,8 +42,7 @@
 #define PAXOS_MAX_ENTRIES_PER_MESSAGE 256
 #define PAXOS_FRAME_TARGET_BYTES (256u * 1024)	/* a frame is closed once it has this much, at least one entry */
 
-/* Of the frames that this build understands, and writes for those who do: see message.h. */
-#define PAXOS_OLDEST_FRAME_VERSION 5	/* of the release, extension 1.0 */
+/* See message.h. */
 #define PAXOS_FRAME_VERSION 7
 
 typedef uint64_t PaxosSlot;		/* 1-based; 0 means none */
@@ -127,7 +126,7 @@ typedef struct PaxosSettings
 	uint32_t	max_outstanding_proposals;	/* of this origin, at most the dedup window (4096); a fair share of window_slots */
 	uint32_t	resend_interval_ms; /* of forwarded proposals, unanswered prepares and accepts */
 
-	/* lease.c.  All 0: no leases, and no promises to those who have them, as in the first release */
+	/* lease.c.  All 0: no leases, and no promises to those who have them */
 	uint32_t	lease_ms;		/* that this node asks for when it leads; at most the next */
 	uint32_t	longest_lease_ms;	/* that anyone may ask for: the same on every node, and over the life of a cluster */
 	uint32_t	clock_drift_percent;	/* by which any clock may run faster or slower than time */
@@ -383,9 +382,9 @@ extern void paxos_value_release(const PaxosAllocator *allocator, PaxosValue *val
  */
 extern bool paxos_message_has_values(const PaxosMessage *message);
 
-/* Bytes that paxos_message_encode will write, in a frame of a version that the receiver understands. */
-extern size_t paxos_message_size(const PaxosMessage *message, int frame_version);
-extern size_t paxos_message_encode(const PaxosMessage *message, int frame_version, uint8_t *buffer, size_t capacity);
+/* Bytes that paxos_message_encode will write. */
+extern size_t paxos_message_size(const PaxosMessage *message);
+extern size_t paxos_message_encode(const PaxosMessage *message, uint8_t *buffer, size_t capacity);
 
 /*
  * Validates a frame and points into it; *message stays valid as long as the frame and until the next decode with the

@@ -80,5 +80,5 @@ paxos_answer_probe(const PaxosReadState *state, uint32_t from, const uint8_t *fr
 	answer.type = PAXOS_MESSAGE_READ_ANSWER;
 	if (!read_probe_answer(state, from, &probe, &answer))
 		return 0;
-	return paxos_message_encode(&answer, PAXOS_OLDEST_FRAME_VERSION, buffer, capacity);
+	return paxos_message_encode(&answer, buffer, capacity);
 }
