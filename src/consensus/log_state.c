@@ -18,6 +18,11 @@
  *	 groups of pieces (log/entries/chunk_groups.h): u64 place, u32 count, and per group u32 origin, u64 incarnation, u64 number, u32 pieces, u64 first index,
  *	 u64 newest index, u64 newest place
  *
+ * Version 3 adds the verdicts of prepared transactions (log/entries/prepared_verdicts.h):
+ *
+ *	 u64 floor, u32 count, and per origin u32 node ID, u64 floor, u32 count, and per verdict u64 number,
+ *	 u64 index, the oldest first
+ *
  * Invariants of a decoded state
  *	 1. Each index that it holds is at most the state's own.
  *	 2. What is remembered is in log order, none twice; a floor is not 0 only if something was forgotten, and nothing older is remembered.
@@ -35,6 +40,8 @@
 #define FIXED_BYTES_OF_FORMAT_3 (8 + 4 + 8 + 4)
 #define BYTES_OF_USE (4 * 8)
 #define BYTES_OF_GROUP (4 + 8 + 8 + 4 + 3 * 8)
+#define FIXED_BYTES_OF_PREPARED (8 + 4)
+#define FIXED_BYTES_OF_ORIGIN (4 + 8 + 4)
 
 static void
 put_number(uint8_t *bytes, int width, uint64_t number)
@@ -191,11 +198,41 @@ write_groups(Writer *writer, const ChunkGroups *groups)
 	}
 }
 
-/* Uses of tables are kept from the first entry of log format 3 on. */
-bool
-log_state_has_format_3(const LogState *state)
+static void
+write_prepared(Writer *writer, const PreparedVerdicts *verdicts)
 {
-	return state->certifier.tables->is_kept;
+	write_number(writer, 8, verdicts->floor);
+	write_number(writer, 4, verdicts->count);
+	for (uint32_t i = 0; i < verdicts->count; i++)
+	{
+		const OriginVerdicts *of_origin = &verdicts->origins[i];
+		uint8_t		piece[PIECE_PAIRS * PAIR_BYTES];
+		size_t		used = 0;
+
+		write_number(writer, 4, of_origin->origin);
+		write_number(writer, 8, of_origin->floor);
+		write_number(writer, 4, of_origin->count);
+		for (uint32_t k = 0; k < of_origin->count; k++)
+		{
+			put_number(piece + used, 8, prepared_verdicts_get(of_origin, k)->number);
+			put_number(piece + used + 8, 8, prepared_verdicts_get(of_origin, k)->index);
+			used += PAIR_BYTES;
+			if (used == sizeof(piece) || k == of_origin->count - 1)
+			{
+				write_bytes(writer, piece, used);
+				used = 0;
+			}
+		}
+	}
+}
+
+/* Uses of tables are kept from the first entry of log format 3 on. */
+int
+log_state_version(const LogState *state)
+{
+	if (state->certifier.prepared->count > 0)
+		return LOG_STATE_VERSION_PREPARED;
+	return state->certifier.tables->is_kept ? LOG_STATE_VERSION_CHUNKS : LOG_STATE_VERSION_RELEASED;
 }
 
 uint64_t
@@ -205,10 +242,14 @@ log_state_body_bytes(const LogState *state)
 	uint64_t	bytes = FIXED_BYTES + (uint64_t) state->config_length + paxos_origins_size(&state->origins) + 2 * FIXED_BYTES_OF_RECENT +
 		PAIR_BYTES * ((uint64_t) certifier_recent_count(&certifier->keys) + certifier_recent_count(&certifier->tokens));
 
-	if (!log_state_has_format_3(state))
-		return bytes;
-	return bytes + FIXED_BYTES_OF_FORMAT_3 + (uint64_t) BYTES_OF_USE * table_uses_count(certifier->tables) +
-		(uint64_t) BYTES_OF_GROUP * certifier->pieces->count;
+	if (log_state_version(state) >= LOG_STATE_VERSION_CHUNKS)
+		bytes += FIXED_BYTES_OF_FORMAT_3 + (uint64_t) BYTES_OF_USE * table_uses_count(certifier->tables) +
+			(uint64_t) BYTES_OF_GROUP * certifier->pieces->count;
+	if (log_state_version(state) >= LOG_STATE_VERSION_PREPARED)
+		bytes += FIXED_BYTES_OF_PREPARED;
+	for (uint32_t i = 0; i < certifier->prepared->count; i++)
+		bytes += FIXED_BYTES_OF_ORIGIN + (uint64_t) PAIR_BYTES * certifier->prepared->origins[i].count;
+	return bytes;
 }
 
 bool
@@ -228,11 +269,13 @@ log_state_encode(const LogState *state, LogStateWrite write, void *context)
 	write_number(&writer, 1, certifier->has_fences ? 1 : 0);
 	write_recent(&writer, &certifier->keys);
 	write_recent(&writer, &certifier->tokens);
-	if (log_state_has_format_3(state))
+	if (log_state_version(state) >= LOG_STATE_VERSION_CHUNKS)
 	{
 		write_uses(&writer, certifier->tables);
 		write_groups(&writer, certifier->pieces);
 	}
+	if (log_state_version(state) >= LOG_STATE_VERSION_PREPARED)
+		write_prepared(&writer, certifier->prepared);
 	return writer.ok;
 }
 
@@ -408,8 +451,50 @@ read_groups(Reader *reader, const LogState *state, ChunkGroups *groups)
 	}
 }
 
+static void
+read_origin_verdicts(Reader *reader, const LogState *state, OriginVerdicts *of_origin)
+{
+	uint64_t	previous;
+
+	of_origin->origin = (uint32_t) read_number(reader, 4);
+	of_origin->floor = previous = read_number(reader, 8);
+	of_origin->count = (uint32_t) read_number(reader, 4);
+	(void) check(reader, of_origin->origin != 0 && of_origin->count > 0 && of_origin->count <= PREPARED_VERDICTS_PER_ORIGIN,
+				 "an origin of prepared transactions is invalid");
+	for (uint32_t i = 0; i < of_origin->count && reader->why == NULL; i++)
+	{
+		uint8_t		pair[PAIR_BYTES] = {0};
+		PreparedVerdict *verdict = &of_origin->ring[i];
+
+		(void) read_bytes(reader, pair, sizeof(pair));
+		*verdict = (PreparedVerdict) {get_number(pair, 8), get_number(pair + 8, 8)};
+		(void) check(reader, verdict->index > previous && verdict->index <= state->index,
+					 "the verdicts of prepared transactions are not in log order");
+		previous = verdict->index;
+	}
+}
+
+static void
+read_prepared(Reader *reader, const LogState *state, PreparedVerdicts *verdicts)
+{
+	uint32_t	count;
+
+	verdicts->floor = read_number(reader, 8);
+	count = (uint32_t) read_number(reader, 4);
+	(void) check(reader, verdicts->floor <= state->index && count > 0 && count <= PREPARED_VERDICTS_ORIGINS,
+				 "a number of its prepared transactions is impossible");
+	for (uint32_t i = 0; i < count && reader->why == NULL; i++)
+	{
+		read_origin_verdicts(reader, state, &verdicts->origins[i]);
+		for (uint32_t k = 0; k < i; k++)
+			(void) check(reader, verdicts->origins[k].origin != verdicts->origins[i].origin,
+						 "an origin of prepared transactions is listed twice");
+		verdicts->count = i + 1;
+	}
+}
+
 bool
-log_state_decode(LogState *state, bool has_format_3, LogStateRead read, void *context, const char **why)
+log_state_decode(LogState *state, int version, LogStateRead read, void *context, const char **why)
 {
 	Reader		reader = {read, context, NULL};
 
@@ -417,11 +502,13 @@ log_state_decode(LogState *state, bool has_format_3, LogStateRead read, void *co
 	read_config(&reader, state);
 	read_origins(&reader, state);
 	read_certifier(&reader, state);
-	if (has_format_3 && reader.why == NULL)
+	if (version >= LOG_STATE_VERSION_CHUNKS && reader.why == NULL)
 	{
 		read_uses(&reader, state, state->certifier.tables);
 		read_groups(&reader, state, state->certifier.pieces);
 	}
+	if (version >= LOG_STATE_VERSION_PREPARED)
+		read_prepared(&reader, state, state->certifier.prepared);
 	*why = reader.why;
 	return reader.why == NULL;
 }

@@ -10,6 +10,7 @@
 
 #include "consensus/core/origins.h"
 #include "log/entries/certifier.h"
+#include "log/entries/log_state_version.h"
 
 #define LOG_STATE_MAX_CONFIG_BYTES (64 * 1024)
 #define LOG_STATE_MAX_ORIGINS_BYTES (64 * 1024 * 1024)
@@ -40,11 +41,11 @@ extern void log_state_set_config(LogState *state, uint64_t slot, const uint8_t *
  * The body; index and last_applied stand in the head, so the caller has put them into the state before it decodes.  So does the version of the file: from log
  * format 3 on a state has more to say.
  */
-extern bool log_state_has_format_3(const LogState *state);
+extern int	log_state_version(const LogState *state);
 extern uint64_t log_state_body_bytes(const LogState *state);
 extern bool log_state_encode(const LogState *state, LogStateWrite write, void *context);
 
 /* Into an initialised state with the same capacities.  False: *why says what is wrong, and the state is good for nothing but log_state_free. */
-extern bool log_state_decode(LogState *state, bool has_format_3, LogStateRead read, void *context, const char **why);
+extern bool log_state_decode(LogState *state, int version, LogStateRead read, void *context, const char **why);
 
 #endif							/* QUORUM_LOG_STATE_H */

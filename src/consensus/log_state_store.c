@@ -95,7 +95,7 @@ decode_file(LogState *state, LogStateFile *file, uint64 cluster_id, LogStateHead
 		return "it belongs to another cluster";
 	state->index = head->index;
 	state->last_applied = head->last_applied;
-	if (!log_state_decode(state, head->version != LOG_STATE_VERSION_RELEASED, read_from_file, file, &why))
+	if (!log_state_decode(state, head->version, read_from_file, file, &why))
 		return why;
 	if (!log_state_file_ends_here(file))
 		return "its checksum is wrong";
@@ -118,7 +118,7 @@ static LogStateHead
 make_head(const LogState *state, const NodeIdentity *identity)
 {
 	LogStateHead head = {
-		.version = log_state_has_format_3(state) ? LOG_STATE_VERSION : LOG_STATE_VERSION_RELEASED,
+		.version = log_state_version(state),
 		.node_id = identity->node_id,
 		.cluster_id = identity->cluster_id,
 		.index = state->index,

@@ -74,7 +74,8 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 	}
 	if (!writeset_peek_header((const char *) bytes, length, &header) ||
 		(log_format < LOG_FORMAT_CHUNKS && (header.flags & (WRITESET_PIECES | WRITESET_APART)) != 0) ||
-		(log_format < LOG_FORMAT_INSTANCE && (header.flags & (WRITESET_DATABASE | WRITESET_ALONE)) != 0))
+		(log_format < LOG_FORMAT_INSTANCE && (header.flags & (WRITESET_DATABASE | WRITESET_ALONE)) != 0) ||
+		(log_format < LOG_FORMAT_PREPARED_COMMITS && (header.flags & WRITESET_PREPARED) != 0))
 		return reject(verdict, CERTIFIER_MALFORMED, index);
 	if (header.piece_count > 0)
 	{
@@ -91,6 +92,7 @@ data_verdict(Certifier *certifier, int log_format, uint64 index, PaxosProposalId
 	else
 		entry.token = header.token;
 	entry.is_fence = (header.flags & WRITESET_FENCE) != 0;
+	entry.prepared = header.prepared;
 	entry.key_count = header.key_count;
 	entry.keys = (const uint8 *) header.keys;
 	certify(certifier, &entry, verdict);

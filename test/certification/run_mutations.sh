@@ -19,7 +19,7 @@ unset MAKEFLAGS MFLAGS MAKELEVEL CASES MODE PROVE_TESTS PROVE_FLAGS
 
 # ---- pure parts ----
 
-unit_parts=(certifier chunk_groups table_uses)
+unit_parts=(certifier chunk_groups prepared_verdicts table_uses)
 unit_tests=(test_certifier test_certified_transactions test_certifier_tokens)
 
 read -ra cc <<<"${CC:-gcc}"	# may have arguments

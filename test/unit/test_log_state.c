@@ -17,6 +17,7 @@
 #define TOKENS 4
 #define LOG_LENGTH 400
 #define FORMAT_3_FROM 200
+#define PREPARED_FROM 300
 #define LOGS 300
 #define MAX_BYTES 65536
 
@@ -85,7 +86,7 @@ decode(LogState *state, Bytes *bytes, const LogState *original)
 		exit(1);
 	state->index = original->index;
 	state->last_applied = original->last_applied;
-	is_valid = log_state_decode(state, log_state_has_format_3(original), read_bytes, bytes, &why);
+	is_valid = log_state_decode(state, log_state_version(original), read_bytes, bytes, &why);
 	ok_quietly(is_valid == (why == NULL), "decoding says why it does not");
 	return is_valid;
 }
@@ -133,6 +134,10 @@ make_entry(uint64_t index, TestEntry *made)
 	made->id.origin = 1 + random_below(3);
 	made->id.incarnation = 1 + index / 150;
 	made->id.sequence = 1 + index / 2 + random_below(8);
+
+	/* From more origins than are remembered, so that some are evicted. */
+	if (index > PREPARED_FROM)
+		made->entry.prepared = (PreparedId) {1 + random_below(100), made->entry.is_fence ? made->entry.token : 1 + random_below(100)};
 }
 
 /* What became of it: what must be the same for both. */
@@ -317,11 +322,15 @@ test_lies_are_refused(void)
 	size_t		pairs_at;
 	size_t		uses_at;
 	size_t		groups_at;
+	size_t		prepared_at;
 
 	make_full_state(&original, &bytes);
 	certifier_at = origins_at + 4 + paxos_origins_size(&original.origins);
 	pairs_at = certifier_at + 25 + 12;
-	groups_at = bytes.length - 12 - original.certifier.pieces->count * 48;
+	prepared_at = bytes.length - 12;
+	for (uint32_t i = 0; i < original.certifier.prepared->count; i++)
+		prepared_at -= 16 + 16 * original.certifier.prepared->origins[i].count;
+	groups_at = prepared_at - 12 - original.certifier.pieces->count * 48;
 	uses_at = groups_at - 12 - table_uses_count(original.certifier.tables) * 32;
 	ok(!is_refused_with(certifier_at, 4, KEYS), "what is true is accepted");
 	ok(is_refused_with(0, 8, LOG_LENGTH + 1), "a configuration behind the end is refused");
@@ -345,6 +354,12 @@ test_lies_are_refused(void)
 	ok(is_refused_with(groups_at + 8, 4, UINT32_MAX), "more groups of pieces than there is room for are refused");
 	ok(is_refused_with(groups_at + 12 + 24, 8, 0), "a group that begins nowhere is refused");
 	ok(is_refused_with(groups_at + 12 + 40, 8, UINT64_MAX), "a group from behind the end is refused");
+	ok(original.certifier.prepared->count > 1 && !is_refused_with(prepared_at + 8, 4, original.certifier.prepared->count),
+	   "what is true of prepared transactions is accepted");
+	ok(is_refused_with(prepared_at + 8, 4, PREPARED_VERDICTS_ORIGINS + 1), "too many origins of verdicts are refused");
+	ok(is_refused_with(prepared_at + 12, 4, original.certifier.prepared->origins[1].origin), "so is one that is listed twice");
+	ok(is_refused_with(prepared_at + 24, 4, PREPARED_VERDICTS_PER_ORIGIN + 1), "and one with too many verdicts");
+	ok(is_refused_with(prepared_at + 36, 8, LOG_LENGTH + 1), "a verdict after the last index is refused");
 	log_state_free(&original);
 }
 

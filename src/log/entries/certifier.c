@@ -228,7 +228,8 @@ certifier_refill_put(RecentIndexes *recent, uint64_t key, uint64_t index)
 size_t
 certifier_memory_size(uint32_t key_capacity, uint32_t token_capacity)
 {
-	return recent_size(key_capacity) + recent_size(token_capacity) + sizeof(TableUses) + sizeof(ChunkGroups);
+	return recent_size(key_capacity) + recent_size(token_capacity) + sizeof(TableUses) + sizeof(ChunkGroups) +
+		sizeof(PreparedVerdicts);
 }
 
 void
@@ -239,6 +240,7 @@ certifier_init(Certifier *certifier, void *memory, uint32_t key_capacity, uint32
 	recent_init(&certifier->tokens, (char *) memory + recent_size(key_capacity), token_capacity);
 	certifier->tables = (TableUses *) ((char *) memory + recent_size(key_capacity) + recent_size(token_capacity));
 	certifier->pieces = (ChunkGroups *) (certifier->tables + 1);
+	certifier->prepared = (PreparedVerdicts *) (certifier->pieces + 1);
 }
 
 /* ---- keys as bytes ---- */
@@ -332,6 +334,38 @@ check_token(const Certifier *certifier, const CertifierEntry *entry, CertifierVe
 	verdict->reason = CERTIFIER_TOKEN_COMMITTED;
 	verdict->conflict_index = recent_get(&certifier->tokens, mix(entry->token));
 	return verdict->conflict_index == 0;
+}
+
+/*
+ * A cancellation entry is also the question whether the transaction has taken effect, and its verdict is
+ * the answer.  It takes effect only if the transaction surely has not, which then never will.
+ */
+static bool
+check_prepared(const Certifier *certifier, const CertifierEntry *entry, CertifierVerdict *verdict)
+{
+	if (entry->prepared.number == 0)
+		return true;
+	if (entry->is_fence && entry->token != entry->prepared.number)
+	{
+		verdict->reason = CERTIFIER_MALFORMED;
+		verdict->conflict_index = entry->index;
+		return false;
+	}
+	if (!entry->is_fence)
+	{
+		verdict->reason = CERTIFIER_FENCED;
+		verdict->conflict_index = recent_get(&certifier->tokens, key_of_fence(entry->prepared.number));
+		return verdict->conflict_index == 0;
+	}
+
+	/* An earlier fence of the same token proves nothing, since any client can put one after the commit. */
+	verdict->reason = CERTIFIER_TOKEN_COMMITTED;
+	verdict->conflict_index = prepared_verdicts_find(certifier->prepared, entry->prepared);
+	if (verdict->conflict_index != 0)
+		return false;
+	verdict->reason = CERTIFIER_TOO_OLD;
+	verdict->conflict_index = prepared_verdicts_floor(certifier->prepared, entry->prepared.origin);
+	return entry->base >= verdict->conflict_index;
 }
 
 static bool
@@ -463,6 +497,8 @@ take_note(Certifier *certifier, const CertifierEntry *entry)
 			certifier->token_floor = forgotten;
 	}
 	certifier->has_fences |= entry->is_fence;
+	if (entry->prepared.number != 0 && !entry->is_fence)
+		prepared_verdicts_note(certifier->prepared, entry->prepared, entry->index);
 }
 
 void
@@ -475,6 +511,8 @@ certify(Certifier *certifier, const CertifierEntry *entry, CertifierVerdict *ver
 		verdict->conflict_index = entry->index;
 		return;
 	}
+	if (!check_prepared(certifier, entry, verdict))
+		return;
 	if (!check_token(certifier, entry, verdict) || !check_keys(certifier, entry, verdict) ||
 		!check_fences(certifier, entry, verdict))
 		return;

@@ -28,6 +28,7 @@
 #include <stdint.h>
 
 #include "log/entries/chunk_groups.h"
+#include "log/entries/prepared_verdicts.h"
 #include "log/entries/table_uses.h"
 
 #ifndef CERTIFIER_KEY_CAPACITY
@@ -90,6 +91,7 @@ typedef struct Certifier
 	bool		has_fences;
 	TableUses  *tables;			/* users are spared each other from table_uses_begin() on */
 	ChunkGroups *pieces;		/* consensus/verdict.c's: part of what a verdict depends on */
+	PreparedVerdicts *prepared;
 } Certifier;
 
 typedef enum CertifierReason
@@ -112,6 +114,12 @@ typedef struct CertifierEntry
 	uint64_t	base;			/* the lowest of its keys' */
 	uint64_t	token;			/* hash of the client's token, or of what is to be fenced; 0: none */
 	bool		is_fence;		/* it only makes sure that whatever has that token never takes effect */
+
+	/*
+	 * The prepared transaction that the entry commits, if any.  A fence cancels that transaction instead;
+	 * its token is the transaction's number, and its base is before any entry of the transaction.
+	 */
+	PreparedId	prepared;
 	uint32_t	key_count;
 	const uint8_t *keys;		/* key_count times CERTIFIER_KEY_BYTES */
 } CertifierEntry;

@@ -51,6 +51,7 @@
 #include "base/util/file_bytes.h"
 #include "base/util/wait_events.h"
 #include "log/entries/chosen_log.h"
+#include "log/entries/writeset.h"
 
 #define CHOSEN_LOG_VERSION 2
 #define CHOSEN_LOG_ITEM_BYTES 64
@@ -589,4 +590,27 @@ chosen_log_read_payload(const LogItem *item)
 	if (crc_of(payload, item->length) != item->payload_crc)
 		report_corrupted_payload(item, "its checksum is wrong");
 	return payload;
+}
+
+bool
+chosen_log_read_prepared_id(const LogItem *item, PreparedId *id)
+{
+	char		head[WRITESET_HEADER_BYTES];
+	char	   *payload;
+	WriteSetHeader header;
+	bool		is_write_set;
+
+	if ((item->verdict != LOG_VERDICT_APPLY && item->verdict != LOG_VERDICT_REJECTED) || item->length < sizeof(head))
+		return false;
+
+	/* The flags spare reading most payloads. */
+	chosen_log_read_head(item, head, sizeof(head));
+	if ((head[WRITESET_FLAGS_OFFSET] & (WRITESET_PREPARED | WRITESET_FENCE)) != WRITESET_PREPARED)
+		return false;
+	payload = chosen_log_read_payload(item);
+	is_write_set = writeset_peek_header(payload, item->length, &header);
+	pfree(payload);
+	if (is_write_set)
+		*id = header.prepared;
+	return is_write_set;
 }

@@ -13,6 +13,8 @@
 
 #include "postgres.h"
 
+#include "log/entries/prepared_verdicts.h"
+
 /*
  * Name of a journal segment within its directory.  It stands here, because both the journal (consensus) and the readers of
  * values (shared) need it, and neither folder knows the other.
@@ -78,5 +80,8 @@ extern bool chosen_log_try_read_outcome(uint64 index, LogItem *item);	/* also of
 extern bool chosen_log_try_read_item(uint64 index, LogItem *item);
 extern char *chosen_log_read_payload(const LogItem *item);	/* palloc'd, item->length bytes, checked by CRC */
 extern void chosen_log_read_head(const LogItem *item, char *bytes, uint32 length);	/* its first bytes, not checked; length <= item->length */
+
+/* Is this the entry of a prepared transaction, whatever its verdict?  False for a cancellation entry. */
+extern bool chosen_log_read_prepared_id(const LogItem *item, PreparedId *id);
 
 #endif							/* QUORUM_CHOSEN_LOG_H */

@@ -11,12 +11,11 @@
 #include "postgres.h"
 
 #include "base/node/shmem.h"
+#include "log/entries/log_state_version.h"
 
 #define LOG_STATE_FILE_NAME "log_state"
 #define LOG_STATE_PATH QUORUM_DIRECTORY "/" LOG_STATE_FILE_NAME
 #define LOG_STATE_INCOMING_PATH QUORUM_DIRECTORY "/log_state.incoming"
-#define LOG_STATE_VERSION_RELEASED 1	/* while the log has the format that extension 1.0 was released with */
-#define LOG_STATE_VERSION 2			/* from log format 3 on (base/node/log_format.h) */
 #define LOG_STATE_HEAD_BYTES 56
 #define LOG_STATE_TAIL_BYTES 4
 

@@ -22,7 +22,7 @@
 
 #define PIECES_LENGTH (8 + 4 + CHUNKS_IN_FLIGHT * 8)
 #define KNOWN_FLAGS (WRITESET_FENCE | WRITESET_NONCE | WRITESET_PIECES | WRITESET_APART | \
-					 WRITESET_DATABASE | WRITESET_ALONE)
+					 WRITESET_DATABASE | WRITESET_ALONE | WRITESET_PREPARED)
 
 /* ---- header ---- */
 
@@ -56,6 +56,18 @@ peek_pieces(const char *bytes, Size length, WriteSetHeader *header)
 	return header->piece_count > 0;
 }
 
+/* Takes the ID off the end of the bytes. */
+static bool
+peek_prepared(const char *bytes, Size *length, PreparedId *id)
+{
+	if (*length < WRITESET_PREPARED_BYTES)
+		return false;
+	*length -= WRITESET_PREPARED_BYTES;
+	id->origin = get_u32(bytes + *length);
+	id->number = get_u64(bytes + *length + 4);
+	return id->origin != 0 && id->number != 0;
+}
+
 static Size
 keys_offset(uint8 flags)
 {
@@ -77,6 +89,9 @@ writeset_peek_header(const char *payload, Size length, WriteSetHeader *header)
 	header->keys = payload + keys_offset(header->flags);
 	length -= keys_offset(header->flags);
 	header->piece_count = 0;
+	header->prepared = (PreparedId) {0};
+	if ((header->flags & WRITESET_PREPARED) != 0 && !peek_prepared(header->keys, &length, &header->prepared))
+		return false;
 	if ((header->flags & ~KNOWN_FLAGS) != 0 || header->key_count > length / CERTIFIER_KEY_BYTES ||
 		((header->flags & WRITESET_DATABASE) != 0 && header->database_tag == 0))
 		return false;
@@ -153,6 +168,23 @@ writeset_set_nonce(char *payload, uint64 nonce)
 	payload[9] |= WRITESET_NONCE;
 	nonce = pg_hton64(nonce);
 	memcpy(payload + 10, &nonce, sizeof(nonce));
+}
+
+void
+writeset_set_prepared(StringInfo buffer, PreparedId id)
+{
+	Assert(id.origin != 0 && id.number != 0 && (buffer->data[WRITESET_FLAGS_OFFSET] & WRITESET_PREPARED) == 0);
+	writeset_set_flag(buffer->data, WRITESET_PREPARED);
+	pq_sendint32(buffer, id.origin);
+	pq_sendint64(buffer, id.number);
+}
+
+void
+writeset_put_cancellation(StringInfo buffer, PreparedId id, uint64 after_index)
+{
+	writeset_begin(buffer);
+	writeset_finish(buffer, after_index, WRITESET_FENCE, id.number, 0, 0);
+	writeset_set_prepared(buffer, id);
 }
 
 /* ---- writers of control operations ---- */
@@ -326,6 +358,8 @@ writeset_read_begin(WriteSetReader *reader, const char *payload, Size length)
 {
 	if (length > MaxAllocSize - 1 || !writeset_peek_header(payload, length, &reader->header))
 		writeset_malformed("its header has a wrong length, version or flags");
+	if ((reader->header.flags & WRITESET_PREPARED) != 0)
+		length -= WRITESET_PREPARED_BYTES;
 	copy_bytes(reader, payload, length);
 	reader->data.cursor = (int) keys_offset(reader->header.flags) + reader->header.key_count * CERTIFIER_KEY_BYTES;
 	if (reader->header.piece_count > 0)
