@@ -95,6 +95,25 @@ own_locks_list_except(LOCKMODE mode, bool (*is_ruled_out) (Oid relid))
 	return listed;
 }
 
+/* Advisory locks never take the fast path. */
+List *
+own_locks_list_advisory(void)
+{
+	List	   *tags = NIL;
+
+	for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++)
+	{
+		if (next_own_lock(partition, NULL) == NULL)
+			continue;
+		LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
+		for (PROCLOCK *own = next_own_lock(partition, NULL); own != NULL; own = next_own_lock(partition, own))
+			if (own->tag.myLock->tag.locktag_type == LOCKTAG_ADVISORY)
+				tags = lappend(tags, memcpy(palloc(sizeof(LOCKTAG)), &own->tag.myLock->tag, sizeof(LOCKTAG)));
+		LWLockRelease(LockHashPartitionLockByIndex(partition));
+	}
+	return tags;
+}
+
 bool
 own_locks_include(Oid relid, LOCKMODE mode)
 {

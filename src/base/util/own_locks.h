@@ -24,6 +24,9 @@ extern List *own_locks_list(LOCKMODE mode);
 /* The same without those that `is_ruled_out`, which is cheaper than a lookup and restricted like `visit`. */
 extern List *own_locks_list_except(LOCKMODE mode, bool (*is_ruled_out) (Oid relid));
 
+/* The tags (LOCKTAG) of the advisory locks that this process holds. */
+extern List *own_locks_list_advisory(void);
+
 /* Does this process hold that lock on the relation, or a stronger one? */
 extern bool own_locks_include(Oid relid, LOCKMODE mode);
 

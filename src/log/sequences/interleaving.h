@@ -28,10 +28,11 @@
 
 #include "base/util/shared_area.h"
 
-#define INTERLEAVING_MAX_LAG 32	/* how far a sequence may lag the other nodes' */
-
 /* Consensus worker: publishes this node's place (from 1) and the highest of all members. */
 extern void interleaving_publish(int highest_place, int place);
+
+/* Do several nodes draw values? */
+extern bool interleaving_is_in_force(void);
 
 /*
  * Apply worker, in each iteration of its loop, outside of a transaction.  Reconciles the sequences with
@@ -90,7 +91,7 @@ extern void interleaving_settle(void);
 /* Is the sequence interleaved? */
 extern bool sequence_is_interleaved(Form_pg_sequence form);
 
-/* Returns the lowest allowed position of a sequence whose copy on another node is at `value`. */
+/* Returns the last value of the share at or before `value`.  From there the next one is past `value`. */
 extern int64 interleaving_lowest_position(Form_pg_sequence form, int64 value);
 
 /* Returns the first value of the share at or after `value`, or `value` itself if none is left. */

@@ -3,7 +3,7 @@
  *	  Sequences that feed columns of replicated tables: identity columns and defaults with nextval().
  *
  * Sequences are not transactional, and each node has its own.  A write set that inserts into a table says how far the sequences of its
- * columns are on the node that proposes it; who applies it moves its own ones as far at least, or nearly so where each has numbers of its own (interleaving.h).  So a new
+ * columns are on the node that proposes it; who applies it moves its own ones so far that their next values are past that.  So a new
  * leader hands out values that are not in the tables yet, and so does a node whose crash lost the last steps of a sequence.
  *
  * Process: client backend (writer), apply worker (reader).  Must never move a sequence back, except by an exact SequenceMove, nor fail over one that is missing or smaller
@@ -216,12 +216,16 @@ owning_table(Oid sequence)
 		sequenceIsOwned(sequence, DEPENDENCY_AUTO, &table, &column) ? table : InvalidOid;
 }
 
-/* A replicated table with a default that refers to the sequence.  Lists the other tables that have one. */
+/*
+ * A replicated table with a default that refers to the sequence: the one with the lowest ID, so that all
+ * nodes find the same.  Lists the other tables that have such a default.
+ */
 static Oid
 table_with_default(Oid sequence, List **other_tables)
 {
 	Relation	depend = table_open(DependRelationId, AccessShareLock);
 	Oid			found = InvalidOid;
+	uint64		found_id = 0;
 	ScanKeyData keys[2];
 	SysScanDesc scan;
 	HeapTuple	tuple;
@@ -231,18 +235,23 @@ table_with_default(Oid sequence, List **other_tables)
 	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(sequence));
 	scan = systable_beginscan(depend, DependReferenceIndexId, true, NULL, 2, keys);
-	while (!OidIsValid(found) && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		const ReplicatedTable *replicated;
 		Oid			table;
 
 		if (form->classid != AttrDefaultRelationId)
 			continue;
 		table = GetAttrDefaultColumnAddress(form->objid).objectId;
-		if (replicated_table_by_relid(table) != NULL)
-			found = table;
-		else
+		replicated = replicated_table_by_relid(table);
+		if (replicated == NULL)
 			*other_tables = lappend_oid(*other_tables, table);
+		else if (!OidIsValid(found) || replicated->table_id < found_id)
+		{
+			found = table;
+			found_id = replicated->table_id;
+		}
 	}
 	systable_endscan(scan);
 	table_close(depend, AccessShareLock);
@@ -584,6 +593,7 @@ typedef struct Goal
 {
 	Form_pg_sequence form;
 	int64		value;
+	bool		goes_ahead;		/* by STEPS_AHEAD, unless it is interleaved */
 } Goal;
 
 /*
@@ -595,10 +605,15 @@ advance_place(SequencePlace *place, void *context)
 {
 	const Goal *goal = context;
 	Form_pg_sequence form = goal->form;
+	int64		least = least_for(goal->value, form);
 
-	if (sequence_is_at_or_past(place->value, least_for(goal->value, form), form->seqincrement) && (place->is_called || place->value != goal->value))
+	if (place->is_called ? sequence_is_at_or_past(place->value, least, form->seqincrement) :
+		!sequence_is_at_or_past(goal->value, place->value, form->seqincrement))
 		return false;
-	place->value = sequence_is_interleaved(form) ? interleaving_next_value(form, goal->value) : own_step_at(goal_ahead(goal->value, form), place->value, form);
+	if (sequence_is_interleaved(form))
+		place->value = Max(place->value, least);
+	else
+		place->value = own_step_at(goal->goes_ahead ? goal_ahead(least, form) : least, place->value, form);
 	place->is_called = true;
 	return true;
 }
@@ -609,7 +624,8 @@ advance_place(SequencePlace *place, void *context)
 static void
 advance(TableSequence *entry, int64 value, Form_pg_sequence form)
 {
-	Goal		goal = {form, value};
+	/* Where several nodes insert, each would skip the others' extra steps and use the sequence up. */
+	Goal		goal = {form, value, !interleaving_is_in_force()};
 	SequencePlace place;
 
 	if (value < form->seqmin || value > form->seqmax || !ConditionalLockRelationOid(entry->sequence, RowExclusiveLock))
@@ -617,7 +633,7 @@ advance(TableSequence *entry, int64 value, Form_pg_sequence form)
 	place = sequence_place_change(entry->sequence, advance_place, &goal);
 	relation_cache_watch(&tables, entry->sequence);
 	entry->known_value = place.value;
-	entry->is_known = place.is_called;
+	entry->is_known = place.is_called && goal.goes_ahead;	/* otherwise a client may set it back */
 }
 
 void
@@ -628,11 +644,20 @@ sequence_advance(Oid relid, uint16 column, int64 value)
 	for (int i = 0; i < table->count; i++)
 	{
 		TableSequence *entry = &table->sequences[i];
+		FormData_pg_sequence definition;
 		HeapTuple	tuple;
 		Form_pg_sequence form;
 
 		if (entry->column != column)
 			continue;
+
+		/*
+		 * If other nodes draw the same values, no position may be missed.  Apply can wait for ALTER
+		 * SEQUENCE then, because its entry is rejected (transaction/capture/effects/sequence_order.c).
+		 */
+		if (interleaving_is_in_force() && sequence_definition(entry->sequence, &definition) &&
+			!sequence_is_interleaved(&definition))
+			LockRelationOid(entry->sequence, RowExclusiveLock);
 		tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(entry->sequence));
 		if (!HeapTupleIsValid(tuple))
 			continue;
@@ -701,7 +726,7 @@ move_place(SequencePlace *place, void *context)
 
 	to.value = Max(form->seqmin, Min(form->seqmax, to.value));
 	if (move->is_multi_primary && !move->is_exact && to.is_called)
-		return advance_place(place, &(Goal) {form, to.value});
+		return advance_place(place, &(Goal) {form, to.value, true});
 	if (sequence_is_interleaved(form))
 		to.value = interleaving_next_value(form, to.value);
 	else if (move->is_multi_primary)

@@ -16,6 +16,9 @@
  * waits at its start; otherwise the call itself does.  Any other code waits when it reaches such a
  * table (late_barrier.h).
  *
+ * In multi-primary mode a write also waits if it draws from a replicated sequence (sequence_order.c),
+ * or if its session holds an advisory lock (advisory_locks.c).
+ *
  * The rule: a statement's plan and snapshot are both made after this node has applied its read index.  The plan is made again if definitions may have
  * changed (replan.c).  Snapshots are always the server's own, and none with a gap in the log is used (exact_snapshot.c).
  *
@@ -62,7 +65,11 @@
 #include "ipc/reads/read_lease.h"
 #include "ipc/reads/read_round.h"
 #include "ipc/reads/staleness.h"
+#include "log/sequences/interleaving.h"
 #include "transaction/capture/capture.h"
+#include "transaction/capture/effects/local_effects.h"
+#include "transaction/capture/effects/sequence_order.h"
+#include "transaction/capture/keys/advisory_locks.h"
 #include "transaction/capture/rows/large_objects.h"
 #include "transaction/capture/rows/written_tables.h"
 #include "transaction/reads/active_snapshot.h"
@@ -72,6 +79,7 @@
 #include "transaction/reads/plan_calls.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/reads/replan.h"
+#include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
 /* A statement that reads nothing replicated, such as a query of quorum.status, waits no longer than this for a snapshot without a gap. */
@@ -285,6 +293,70 @@ insert_waits_first(void)
 	return writer_is_multi_primary() && shmem_lags_visibly(turn_applied_index()) && read_lease_is_held();
 }
 
+static bool
+values_must_rise(void)
+{
+	return reads_are_linearizable() && writer_is_multi_primary() && interleaving_is_in_force() &&
+		!sql_is_running() && !creating_extension && !IsParallelWorker();
+}
+
+/*
+ * Certification would not notice a value that is too low.  It would notice a write under an advisory
+ * lock that this node has yet to apply, but with a needless 40001.
+ */
+static bool
+write_waits_first(const PlannedStmt *plan)
+{
+	return gate_is_open() &&
+		(advisory_locks_may_be_held() || (values_must_rise() && plan_uses_replicated_sequence(plan)));
+}
+
+/* The snapshot does not matter here.  Without a quorum, the error is the one that COMMIT would raise. */
+static void
+wait_before_drawing(void)
+{
+	gate_check_may_write();
+	if (!late_barrier_try())
+		report_no_linearizable_read();
+}
+
+/* The plan is initialized, so the functions that it calls have been noted.  None has run yet. */
+pg_attribute_hot static void
+note_started(const QueryDesc *query)
+{
+	const PlannedStmt *plan = query->plannedstmt;
+	bool		may_draw = plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
+		(local_effects_sequence_calls() & SEQUENCE_CALL_NEXTVAL) != 0;
+
+	if (may_draw && !statement_has_waited() && values_must_rise() && plan_uses_replicated_sequence(plan))
+		wait_before_drawing();
+	sequence_order_note_start(may_draw);
+	if (!advisory_locks_may_be_held())
+		return;
+
+	/* The queries of parallel workers do not come here. */
+	if (plan->parallelModeNeeded && statement_has_waited())
+		advisory_locks_note_use(query->snapshot, true);
+	else if (plan_names_replicated_table(plan))
+		advisory_locks_note_use(query->snapshot, plan_reads_replicated_table(plan));
+}
+
+/* The same for COPY of a table, which has no plan. */
+static void
+note_copy(const CopyStmt *copy)
+{
+	bool		is_replicated;
+
+	if (copy->relation == NULL || !in_quorum_database() || !writer_is_multi_primary() || am_apply_worker)
+		return;
+	is_replicated = utility_needs_read_barrier((Node *) copy);
+	if (is_replicated && copy->is_from && values_must_rise())
+		wait_before_drawing();
+	sequence_order_note_start(copy->is_from);
+	if (is_replicated && advisory_locks_may_be_held() && ActiveSnapshotSet())
+		advisory_locks_note_use(GetActiveSnapshot(), !copy->is_from);
+}
+
 /* Of a transaction with one snapshot, and it is the client's. */
 static bool
 is_first_statement(void)
@@ -341,7 +413,8 @@ statement_barrier(QueryDesc *query)
 	else if (scope == READS_WRITTEN_ROW ||
 			 (!waits && !IsolationUsesXactSnapshot() && !sql_is_running() && plan_inserts_replicated_rows(plan)))
 	{
-		waits = scope == READS_WRITTEN_ROW ? !may_write_unchecked(query) : insert_waits_first();
+		waits = (scope == READS_WRITTEN_ROW ? !may_write_unchecked(query) : insert_waits_first()) ||
+			write_waits_first(plan);
 		if (!waits || plan->commandType == CMD_INSERT)	/* whose wait may find no quorum */
 			unchecked_query = query;
 	}
@@ -471,6 +544,8 @@ barrier_start(QueryCall *call)
 	if (nesting_level == 0)
 		lock_yield_note_statement();
 	barrier_finish(call);		/* functions that prune partitions are part of this query */
+	if (runs)
+		note_started(call->query);
 }
 
 pg_attribute_hot void
@@ -585,6 +660,8 @@ barrier_utility(UtilityCall *call)
 		renew_portal_snapshot();
 	if (first_snapshot_has_gap() && IsA(call->statement->utilityStmt, CopyStmt) && utility_needs_read_barrier(call->statement->utilityStmt))
 		exact_snapshot_report_gap();
+	if (IsA(statement, CopyStmt))
+		note_copy((const CopyStmt *) statement);
 	if (utility_merely_starts_query(call->statement->utilityStmt))
 		run_query_in_utility(call);
 	else

@@ -214,19 +214,4 @@ is($follower->sql('SELECT string_agg(id::text, $$,$$) FROM local'), '-1', 'nothi
 	$cluster->assert_same_digest('t', 'two writers of a row: all nodes are the same');
 }
 
-# ---- advisory_locks_say_that_they_hold_on_one_node
-{
-	my $session = WaitingSession->new($follower);
-	$session->run('SELECT pg_try_advisory_xact_lock(1)');
-	like($session->error, qr/WARNING:.*advisory locks exclude only sessions on this node.*HINT:.*set_writes/s, 'the first advisory lock of a session warns, with the remedy');
-	$session->run('SELECT pg_advisory_lock(2)');
-	unlike($session->error, qr/WARNING/, 'and no other one does');
-	$session->finish;
-	$follower->sql('CREATE DATABASE other');
-	$session = WaitingSession->new($follower, dbname => 'other');
-	$session->run('SELECT pg_advisory_lock(1)');
-	unlike($session->error, qr/WARNING/, 'nor one in another database');
-	$session->finish;
-}
-
 done_testing();

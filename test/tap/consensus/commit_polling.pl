@@ -31,7 +31,8 @@ my $cluster = do {
 	QuorumCluster->new(nodes => 3, conf => "quorum.poll_for_commits = on\nquorum.check_interval = 0\nquorum.election_timeout = '2s'\n");
 };
 my $leader = $cluster->wait_for_leader;
-$leader->sql(q{CREATE TABLE t (id serial PRIMARY KEY)});
+# Without a sequence, an INSERT waits for the quorum only at its COMMIT.
+$leader->sql(q{CREATE TABLE t (id uuid PRIMARY KEY DEFAULT gen_random_uuid())});
 $leader->replicate('t');
 $cluster->wait_applied;
 my $worker = $leader->worker_pid('consensus');

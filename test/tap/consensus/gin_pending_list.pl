@@ -50,7 +50,7 @@ sub finds_all
 # ---- while the builder is busy
 $cluster->wait_applied;
 my $brake = $follower->session(timeout => 600);
-$brake->query_safe('SET client_min_messages = error; SELECT pg_advisory_lock(1)');
+$brake->query_safe('SELECT pg_advisory_lock(1)');
 $leader->sql('ANALYZE brake');
 QuorumCluster::wait_until('the builder to wait',
 	sub { $follower->sql(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted}) eq '1' });

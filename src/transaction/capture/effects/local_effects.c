@@ -16,6 +16,7 @@
 #include "base/util/hook_call.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/capture/effects/local_effects.h"
+#include "transaction/capture/effects/sequence_order.h"
 
 static bool sends_messages = false;
 static bool renames_role = false;
@@ -85,6 +86,7 @@ local_effects_note_function(Oid function)
 				break;
 			case F_NEXTVAL:
 				sequence_calls |= SEQUENCE_CALL_NEXTVAL;
+				sequence_order_note_start(true);
 				break;
 			case F_PG_SEQUENCE_LAST_VALUE:
 				sequence_calls |= SEQUENCE_CALL_INSPECT;

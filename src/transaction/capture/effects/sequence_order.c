@@ -1,0 +1,212 @@
+/*
+ * sequence_order.c
+ *	  In multi-primary mode, the values of a sequence that feeds a replicated table rise, and never repeat.
+ *
+ * Values rise
+ * -----------
+ *	 1. The entry of a transaction that has drawn a value holds the sequence's position, or follows an
+ *		entry that does (sequence_commit.c).  A node that has applied it gives only later values.
+ *	 2. A statement that draws from such a sequence passes the read barrier first, even a plain INSERT,
+ *		and at any isolation level (transaction/reads/read_barrier.c).
+ *
+ * So an INSERT cannot overtake apply, and its value is past those of all INSERTs that were acknowledged
+ * before it began.  With a read lease that costs no message.  As on one server, CACHE gives each
+ * session its own range, and CYCLE starts again.  Rule 2 needs a plan that names the sequence, which
+ * an assignment in PL/pgSQL does not have, and quorum.read_consistency = 'local' turns it off.
+ *
+ * Values never repeat
+ * -------------------
+ * An interleaved sequence has other values on each node (log/sequences/interleaving.h).  One with its
+ * own INCREMENT, MAXVALUE or CYCLE does not, whether or not a column owns it.  For those:
+ *
+ *	 3. A transaction that has used the sequence always has an entry, with a key that conflicts with the
+ *		same key from any other node.  Its base is an index that was applied before the first value.
+ *	 4. A session forgets the values that it has cached when such a transaction aborts.
+ *
+ * Let two nodes commit values at indexes i < j.  By rule 3 the second had applied i before it drew, and
+ * by rule 1 its sequence was then past all values of the first.  A cached value was drawn by an earlier
+ * transaction, which has committed by rule 4, and so the same argument covers it.  For a cycling
+ * sequence "past" means nothing, so its entries set the other nodes to exactly their position.
+ *
+ * Any release applies and certifies these entries, but a member that runs 1.5 follows no rule itself.
+ *
+ * Locks: relies on the ROW EXCLUSIVE lock that nextval() keeps until the transaction ends.
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "commands/sequence.h"
+#include "common/hashfn.h"
+#include "parser/parsetree.h"
+#include "storage/proc.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/node/shmem.h"
+#include "base/node/workers.h"
+#include "base/util/compat.h"
+#include "base/util/compat_query.h"
+#include "base/util/own_locks.h"
+#include "ipc/proposals/turn.h"
+#include "log/sequences/interleaving.h"
+#include "log/sequences/sequences.h"
+#include "transaction/capture/effects/sequence_order.h"
+#include "transaction/capture/keys/certified_keys.h"
+#include "transaction/capture/rows/written_tables.h"
+#include "transaction/sessions/writer.h"
+
+#define SEQUENCE_KEYS UINT64CONST(0x7365717565303031)
+
+/* The last transaction that has started a statement in multi-primary mode. */
+static LocalTransactionId transaction = InvalidLocalTransactionId;
+static uint64 base = 0;			/* rule 3 */
+static bool base_is_final = false;
+
+/* The relations that the last aborted transaction had locked like a sequence, in TopMemoryContext. */
+static List *locked_at_abort = NIL;
+
+/* ---- rule 2 ---- */
+
+static bool
+is_replicated_sequence(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_SEQUENCE && sequence_scope(relid) == SEQUENCE_REPLICATED;
+}
+
+static bool
+has_replicated_identity(Oid relid)
+{
+	Relation	relation = relation_open(relid, NoLock);
+	bool		has_identity = false;
+
+	for (int i = 0; i < RelationGetNumberOfAttributes(relation); i++)
+		has_identity |= TupleDescAttr(RelationGetDescr(relation), i)->attidentity != '\0';
+	relation_close(relation, NoLock);
+	return has_identity && (relation_is_shared(relid) || relation_has_replicated_schema(relid));
+}
+
+/* A plan depends on each constant of type regclass, and so on the argument of nextval() in a default. */
+bool
+plan_uses_replicated_sequence(const PlannedStmt *plan)
+{
+	ListCell   *cell;
+
+	foreach(cell, plan->relationOids)
+		if (is_replicated_sequence(lfirst_oid(cell)))
+			return true;
+	if ((plan->commandType == CMD_UPDATE || plan->commandType == CMD_DELETE) && !plan->hasModifyingCTE)
+		return false;
+	foreach_result_relation(index, plan)
+		if (has_replicated_identity(rt_fetch(index, plan->rtable)->relid))
+			return true;
+	return false;
+}
+
+/* ---- rules 3 and 4 ---- */
+
+/* Returns the fed table whose ID names the sequence's key on all nodes, or NULL if it needs none. */
+static const ReplicatedTable *
+table_of_key(const FormData_pg_sequence *definition)
+{
+	Oid			table;
+
+	if (!interleaving_is_in_force() || sequence_is_interleaved((Form_pg_sequence) definition))
+		return NULL;
+	table = sequence_fed_table(definition->seqrelid);
+	return OidIsValid(table) ? replicated_table_by_relid(table) : NULL;
+}
+
+/* PostgreSQL can only discard the caches of all sequences, together with currval(). */
+static void
+forget_uncertified_values(void)
+{
+	FormData_pg_sequence definition;
+	ListCell   *cell;
+
+	foreach(cell, locked_at_abort)
+		if (sequence_definition(lfirst_oid(cell), &definition) && definition.seqcache > 1 &&
+			table_of_key(&definition) != NULL)
+			ResetSequenceCaches();
+	list_free(locked_at_abort);
+	locked_at_abort = NIL;
+}
+
+static bool
+has_drawn(void)
+{
+	ListCell   *cell;
+
+	foreach(cell, sequences_locked_here())
+		if (sequence_scope(lfirst_oid(cell)) == SEQUENCE_REPLICATED)
+			return true;
+	return false;
+}
+
+pg_attribute_hot void
+sequence_order_note_start(bool may_draw)
+{
+	uint64		applied;
+
+	if (transaction == LOCAL_XID(MyProc) && (base_is_final || !may_draw))
+		return;
+	if (am_apply_worker || !IsTransactionState() || !in_quorum_database() || !writer_is_multi_primary())
+		return;
+	applied = turn_applied_index();
+	if (transaction != LOCAL_XID(MyProc))
+	{
+		forget_uncertified_values();
+		transaction = LOCAL_XID(MyProc);
+		base_is_final = false;
+	}
+
+	/* A later base causes fewer conflicts, and is right as long as no value has been drawn. */
+	else if (applied != base)
+		base_is_final = has_drawn();
+	if (!base_is_final)
+		base = applied;
+}
+
+bool
+sequence_order_certify(const FormData_pg_sequence *definition, int64 position)
+{
+	const ReplicatedTable *table = table_of_key(definition);
+	uint64		step = definition->seqincrement > 0 ? (uint64) definition->seqincrement :
+		-(uint64) definition->seqincrement;
+	VersionedKeys *keys;
+
+	if (table == NULL)
+		return false;
+
+	/*
+	 * Versioned keys conflict only if their versions differ, which here are the nodes' IDs.  Apply moves
+	 * a sequence by whole steps.  So positions with different remainders never meet, unless they cycle.
+	 */
+	keys = MemoryContextAlloc(TopTransactionContext, sizeof(VersionedKeys));
+	keys->hash = hash_combine64(SEQUENCE_KEYS, definition->seqcycle ? 0 :
+								((uint64) position - (uint64) PG_INT64_MIN) % step);
+	keys->version = (uint16) shmem_node_id();
+	certified_keys_add_versioned_lock(hash_combine64(keys->hash, table->table_id), CERTIFIER_TABLE_ROW_SHARE,
+									  table->table_id, definition->seqrelid, InvalidOid, NULL, keys);
+
+	/* A subscription's worker starts no statements. */
+	if (transaction == LOCAL_XID(MyProc))
+		certified_keys_lower_base(base);
+	return true;
+}
+
+/* The catalogs cannot be read now, so the next transaction looks for sequences among the relations. */
+void
+sequence_order_abort(void)
+{
+	MemoryContext old_context;
+
+	/* MyProc has no transaction ID any more to compare with.  One that has drawn has emptied the list. */
+	if (transaction == InvalidLocalTransactionId || locked_at_abort != NIL)
+		return;
+	old_context = MemoryContextSwitchTo(TopMemoryContext);
+	locked_at_abort = own_locks_list(RowExclusiveLock);
+	MemoryContextSwitchTo(old_context);
+}

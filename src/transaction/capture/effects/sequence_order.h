@@ -1,0 +1,27 @@
+/*
+ * sequence_order.h
+ *	  In multi-primary mode, the values of a sequence that feeds a replicated table rise, and never repeat.
+ *
+ * Process: client backend.
+ */
+#ifndef QUORUM_SEQUENCE_ORDER_H
+#define QUORUM_SEQUENCE_ORDER_H
+
+#include "postgres.h"
+
+#include "catalog/pg_sequence.h"
+#include "nodes/plannodes.h"
+
+/* Rule 2: does the plan name a replicated sequence, or insert into a replicated table with an identity? */
+extern bool plan_uses_replicated_sequence(const PlannedStmt *plan);
+
+/* Before any statement or call of nextval().  may_draw: the caller has a reason to expect a new value. */
+extern void sequence_order_note_start(bool may_draw);
+
+/* Rule 3, at COMMIT, for a sequence that the transaction has used.  Returns whether it needs a key. */
+extern bool sequence_order_certify(const FormData_pg_sequence *definition, int64 position);
+
+/* After an abort.  The transaction must still hold its locks. */
+extern void sequence_order_abort(void);
+
+#endif							/* QUORUM_SEQUENCE_ORDER_H */

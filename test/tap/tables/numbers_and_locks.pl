@@ -1,0 +1,150 @@
+# Tier: check
+# Across servers, serial numbers rise and never repeat, and advisory locks exclude.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+use WaitingSession;
+
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.check_interval = 0\n");
+my ($n1, $n2) = $cluster->nodes;
+my %options = (
+	limited => 'MAXVALUE 999999',
+	stepped => 'INCREMENT 1000000',
+	falling => 'INCREMENT -3',
+	cached => 'MAXVALUE 999999 CACHE 20',
+	cycling => 'MAXVALUE 3 CYCLE');
+my @custom = sort keys %options;
+$n1->sql(<<'SQL');
+	CREATE TABLE event (id serial PRIMARY KEY);
+	CREATE TABLE ident (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY);
+	CREATE TABLE booking (id serial PRIMARY KEY, show int);
+SQL
+$_->sql(join('', 'CREATE TABLE own (id serial);', map { "CREATE SEQUENCE ${_}_seq $options{$_};" } @custom))
+  foreach $cluster->nodes;
+$n1->sql(join('', map { "CREATE TABLE $_ (id serial PRIMARY KEY, number int DEFAULT nextval('${_}_seq'));" } @custom));
+$n1->sql(sprintf(q{SELECT quorum.replicate_tables('{event, ident, booking, %s}')}, join(',', @custom)));
+$cluster->wait_applied;
+my ($one, $neighbor, $two) = map { WaitingSession->new($_) } $n1, $n1, $n2;
+
+sub outcome
+{
+	my ($session, $sql) = @_;
+	$session->send($sql);
+	return $session->outcome;
+}
+
+# ---- numbers rise
+
+sub draw { my ($session, $table) = @_; return $session->run("INSERT INTO $table DEFAULT VALUES RETURNING id"); }
+
+my @ids = map { draw($_, 'event') } ($one, $one, $two, $one, $two, $two) x 3;
+is("@ids", join(' ', sort { $a <=> $b } @ids), 'each INSERT gets a higher number than the last, on any server');
+cmp_ok($ids[-1], '<=', 4 * @ids, 'and changing the server wastes none');
+
+foreach my $case (
+	[ 'event', 'BEGIN', 'INSERT INTO event DEFAULT VALUES RETURNING id' ],
+	[ 'ident', 'BEGIN', 'INSERT INTO ident DEFAULT VALUES RETURNING id' ],
+	[ 'ident', 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1', 'INSERT INTO ident DEFAULT VALUES RETURNING id' ],
+	[ 'event', 'BEGIN', q{SELECT nextval('event_id_seq')} ])
+{
+	my ($table, $begin, $statement) = @$case;
+	my $last;
+	$cluster->wait_applied;
+	$two->run($begin);
+	$n2->without_apply(sub {
+		$last = draw($one, $table) foreach 1 .. 3;
+		$two->send($statement);
+		$two->wait_until_waiting_or_done;
+	});
+	is($two->outcome, '00000', "$begin; $statement succeeds");
+	cmp_ok(($two->output =~ /^(\d+)/)[0], '>', $last, 'and does not overtake apply');
+	$two->run('COMMIT');
+}
+
+$n2->without_apply(sub {
+	draw($one, 'event');
+	is(outcome($two, 'SELECT pg_advisory_xact_lock(1); INSERT INTO own DEFAULT VALUES'), '00000', 'local work does not wait');
+});
+
+# ---- numbers of sequences that are not interleaved never repeat
+
+foreach my $table (@custom)
+{
+	my $insert = "INSERT INTO $table DEFAULT VALUES";
+	$_->run("BEGIN; $insert") foreach $one, $two;
+	$one->run('COMMIT');
+	is(outcome($two, 'COMMIT'), '40001', "$table: of two servers that draw at once, one fails");
+	like($two->error, qr/node "n1" has used sequence "${table}_seq"/, 'and is told why');
+	$_->run($insert) foreach $two, $one, $two, $one, $two;
+	my $numbers = $n1->sql("SELECT string_agg(number::text, ' ' ORDER BY id) FROM $table");
+	my %expected = (
+		limited => '1 2 3 4 5 6',
+		stepped => '1 1000001 2000001 3000001 4000001 5000001',
+		falling => '-1 -4 -7 -10 -13 -16',
+		cached => '1 21 2 22 3 23',
+		cycling => '1 2 3 1 2 3');
+	is($numbers, $expected{$table}, 'its retry and later rows get the numbers that one server would give');
+}
+
+$_->run(q{BEGIN; SELECT nextval('limited_seq')}) foreach $one, $two;
+$one->run('COMMIT');
+is(outcome($two, 'COMMIT'), '40001', 'the same goes for nextval() alone');
+$_->run('BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE ident; INSERT INTO limited DEFAULT VALUES') foreach $one, $neighbor;
+is(outcome($_, 'COMMIT'), '00000', 'sessions of one server do not conflict') foreach $neighbor, $one;
+
+# ---- advisory locks
+
+my ($count, $book) = ('SELECT count(*) FROM booking', 'INSERT INTO booking DEFAULT VALUES');
+
+foreach my $case (
+	[ 'xact_lock(7)', 'xact_lock(7)', '40001' ],
+	[ 'xact_lock(1, -2)', 'lock(1, -2)', '40001' ],
+	[ 'xact_lock_shared(7)', 'xact_lock(7)', '40001' ],
+	[ 'xact_lock(7)', 'xact_lock_shared(7)', '40001' ],
+	[ 'xact_lock_shared(7)', 'xact_lock_shared(7)', '00000' ],
+	[ 'xact_lock(7)', 'xact_lock(8)', '00000' ],
+	[ 'xact_lock(7)', 'xact_lock(0, 7)', '00000' ])
+{
+	my ($first, $second, $expected) = @$case;
+	$one->run("BEGIN; SELECT pg_advisory_$first; $count");
+	$two->run("BEGIN; SELECT pg_advisory_$second; $count");
+	$one->run("$book; COMMIT");
+	is(outcome($two, "$book; COMMIT"), $expected, "$second after $first on another server");
+	like($two->error, qr/written under advisory lock (?:7|\(1, -2\))\n/, 'the error names the lock') if $expected ne '00000';
+	$two->run('SELECT pg_advisory_unlock_all()');
+}
+
+my $locked_booking = "BEGIN; SELECT pg_advisory_xact_lock(7); $count; $book; COMMIT";
+$cluster->wait_applied;
+$n2->without_apply(sub {
+	$one->run($locked_booking);
+	$two->run('BEGIN; SELECT pg_advisory_xact_lock(7)');
+});
+is(outcome($two, "$count; $book; COMMIT"), '00000', 'a transaction that has seen the other one commits');
+
+$two->run("BEGIN ISOLATION LEVEL REPEATABLE READ; $count");
+$one->run($locked_booking);
+$cluster->wait_applied;
+is(outcome($two, "SELECT pg_advisory_xact_lock(7); $book; COMMIT"), '40001', 'not if its snapshot is older than its lock');
+
+$one->run("BEGIN; SELECT pg_advisory_xact_lock(7); $book");
+$neighbor->send('INSERT INTO booking (show) SELECT 1 FROM pg_advisory_xact_lock(7)');
+QuorumCluster::wait_until('the lock wait', sub { $n1->sql('SELECT count(*) FROM pg_locks WHERE NOT granted') });
+$one->run('COMMIT');
+is($neighbor->outcome, '00000', 'sessions of one server wait for each other, and both commit');
+
+$two->run("SELECT pg_advisory_lock(7); $count");
+is(outcome($two, $book), '00000', "a session's lock allows one write after another") foreach 1, 2;
+$one->run($locked_booking);
+is(outcome($two, $book), '40001', 'but not on a read from before the write of another server');
+is(outcome($two, $book), '40001', 'nor if only the write is repeated');
+is(outcome($two, 'INSERT INTO own DEFAULT VALUES'), '00000', 'local work goes on under that lock');
+is(outcome($two, "$count; $book"), '00000', 'and so does a retry that reads again');
+$one->run($locked_booking);
+is(outcome($two, "SELECT pg_advisory_unlock(7); SELECT pg_advisory_lock(7); $book"), '00000', 'a new lock starts afresh');
+
+$_->finish foreach $one, $neighbor, $two;
+done_testing();
