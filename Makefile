@@ -169,8 +169,8 @@ install-quorumctl: installdirs
 	done
 	$(INSTALL_DATA) $(srcdir)/quorumctl/*.def '$(DESTDIR)$(pkglibdir)/quorumctl/'
 	$(INSTALL_SCRIPT) $(srcdir)/quorumctl/quorumctl '$(DESTDIR)$(pkglibdir)/quorumctl/'
+	$(MKDIR_P) '$(DESTDIR)$(bindir)' '$(DESTDIR)$(mandir)/man1'
 	ln -sfn '$(pkglibdir)/quorumctl/quorumctl' '$(DESTDIR)$(bindir)/quorumctl'
-	$(MKDIR_P) '$(DESTDIR)$(mandir)/man1'
 	! command -v python3 >/dev/null || python3 -I -B $(srcdir)/quorumctl/manual_page.py '$(DESTDIR)$(mandir)/man1/quorumctl.1'
 
 uninstall: uninstall-quorumctl
