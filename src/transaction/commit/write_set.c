@@ -27,6 +27,7 @@
 #include "log/entries/token_rows.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/effects/xid_floor.h"
+#include "transaction/capture/keys/advisory_locks.h"
 #include "transaction/capture/keys/certified_keys.h"
 #include "transaction/capture/rows/change_store.h"
 #include "transaction/commit/write_set.h"
@@ -175,5 +176,8 @@ write_set_vouch_for_locks(char *payload)
 	while (abandoned_commit_is_pending(!has_whole_table))
 		if (!wait_until(deadline, ABANDONED_POLL_MS, WAIT_TURN))
 			return;
-	writeset_set_flag(payload, WRITESET_APART);
+
+	/* An advisory lock does not block apply, so such an entry may have taken effect unseen under it. */
+	if (!advisory_locks_precede(abandoned_commit_last_index()))
+		writeset_set_flag(payload, WRITESET_APART);
 }

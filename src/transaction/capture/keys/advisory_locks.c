@@ -25,7 +25,8 @@
  *
  * Transactions of one node wait for each other, often within a statement whose snapshot is older than
  * the grant.  The keys have the modes of tables, in which certification spares a node's own entries
- * (log/entries/table_uses.h).
+ * (log/entries/table_uses.h).  It must not spare one that was abandoned, and so has lost its lock before
+ * it took effect (write_set_vouch_for_locks()).
  *
  * Any release certifies such keys, but a member that runs 1.5 lists none.
  *
@@ -283,6 +284,17 @@ advisory_locks_add_keys(void)
 	}
 	use.has_listed = true;
 	use.committed_before = position_last_committed();
+}
+
+bool
+advisory_locks_precede(uint64 index)
+{
+	ListCell   *cell;
+
+	foreach(cell, use.transaction == LOCAL_XID(MyProc) && use.has_listed ? held : NIL)
+		if (base_of(lfirst(cell)) < index)
+			return true;
+	return false;
 }
 
 static char *

@@ -21,6 +21,9 @@ extern void advisory_locks_note_use(Snapshot snapshot, bool reads);
 extern void advisory_locks_add_keys(void);
 extern int	advisory_locks_most_keys(void);
 
+/* Has the transaction listed a lock whose base is before that index? */
+extern bool advisory_locks_precede(uint64 index);
+
 /* Raises 40001 if the key with this hash is one of those. */
 extern void advisory_locks_report(uint64 hash, uint64 winner_index);
 
