@@ -8,6 +8,7 @@ import traceback
 from dataclasses import dataclass, field, replace
 
 import schema
+from bookings import Cashier, Sales
 from bystander import Bystander, ImpatientWriter, LocalBystander
 from databases import Administrator
 from disturbances import RATES
@@ -43,6 +44,7 @@ class Plan:
     configures: bool            # the administrator changes the stored configuration
     all_ddl: list = field(repr=False)       # the kinds that it could have drawn
     marks: bool = False         # a client marks tables that all servers have
+    sells: bool = False         # clients rely on advisory locks and on rising serial numbers
     is_healthy: bool = False    # nothing goes wrong, so no node may report a problem
 
     @classmethod
@@ -89,6 +91,7 @@ class Plan:
             databases=some('databases', DATABASES, 1) if layout.instance else [],
             configures=layout.instance and bool(some('administrator', ['configuration'], 0.3)),
             marks=layout.setup == 'marked' and bool(some('marker', ['mark-copies'], 0.5)),
+            sells=layout.setup == 'marked' and bool(some('cashier', ['sell-seats'], 0.5)),
             all_ddl=[name for name in usable(DDL) if not re.fullmatch(options.without, name)])
         if layout.related_kinds:
             plan.rows, plan.ddl = (plan.rows + related(usable(ROWS), plan.rows, plan.ddl),
@@ -109,6 +112,7 @@ class Episode:
         self.ended, self.ended_at = threading.Event(), None
         self.faults_ended = threading.Event()
         self.outages, self.refusals = Outages(self), Refusals(self)
+        self.sales = Sales()
 
     @property
     def is_running(self):
@@ -136,6 +140,7 @@ class Episode:
         actors = [Nemesis] + [Writer] * 4 + [Reader] * 2
         actors += [Migrator] * rng.choice([1, 2, 2]) * bool(self.plan.ddl) + [Maintainer] * bool(self.plan.maintenance)
         actors += [Administrator] * bool(self.plan.databases) + [Marker] * self.plan.marks
+        actors += [Cashier] * 3 * self.plan.sells
         actors = [actor(self, rng.random()) for actor in [*actors, ImpatientWriter]]
         bystanders = [Bystander(self, rng.random(), self.oracles.receipts)]
         bystanders += [LocalBystander(self, rng.random(), receipts) for receipts in self.oracles.local_receipts]

@@ -28,7 +28,7 @@ FIXED_PLANS = {
              maintenance='monitor',
              faults='terminate miss-release switchover',
              disturbances='sleep',
-             marks=True, tables='kv acct', savepoints=True, strength=1, sleep_doublings=7),
+             marks=True, sells=True, tables='kv acct', savepoints=True, strength=1, sleep_doublings=7),
     # A witness, a cluster slot and a subscription.
     2: _plan(rows='bank merge swap cascade toast large wide sequence message prepared names coordination',
              ddl='owner rename alter-sequence concurrently',

@@ -24,6 +24,8 @@ FIXED = LEDGER + """
     CREATE TABLE inbox (id bigint PRIMARY KEY, n int, v text);
     CREATE TABLE ballast (id int PRIMARY KEY, v text);
     CREATE TABLE numbers (id bigserial, n int);
+    CREATE TABLE seats (id bigserial PRIMARY KEY, show int, seat int);
+    CREATE TABLE receipts (id bigserial PRIMARY KEY, number int GENERATED ALWAYS AS IDENTITY (MAXVALUE 999999999));
     CREATE TABLE audit (id bigserial PRIMARY KEY, v text);
     CREATE UNLOGGED TABLE unlogged (id int PRIMARY KEY, n int);
     CREATE ROLE o0; CREATE ROLE o1; GRANT o0, o1 TO CURRENT_USER;
@@ -144,7 +146,8 @@ SUBJECTS = {
 }
 
 # The tables that the set-up `marked` shares, parents first.  Each server keeps its own rows in the others.
-MARKED = 'ledger ballast numbers audit acct kv uq ud parent child doc big wide ser typed bill t0 t1 member'.split()
+MARKED = ('ledger ballast numbers seats receipts audit acct kv uq ud parent child doc big wide ser typed bill t0 t1 '
+          'member').split()
 
 # What statements with {old} expect of their table.  A long random run makes these by itself.
 PRECONDITIONS = """
