@@ -17,7 +17,10 @@ CREATE FUNCTION quorum.check_dump_access(kind text, name text, restores bool) RE
 	LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF restores THEN
+	/* These rows reveal nothing, and a server that lacks them is only asked once more before it joins. */
+	IF kind = 'upgraded_table' THEN
+		RETURN NOT restores OR has_function_privilege('quorum.resume_tables(bool)', 'EXECUTE');
+	ELSIF restores THEN
 		IF has_function_privilege(CASE kind
 				WHEN 'message' THEN 'quorum.send(text, jsonb, text, int, interval, int)'
 				WHEN 'setting' THEN 'quorum.set(text, jsonb, bigint)'
@@ -53,6 +56,9 @@ CREATE VIEW quorum.service_rows WITH (security_barrier) AS
 		UNION ALL
 		SELECT 'setting', key, jsonb_build_object('value', value, 'version', version)
 		FROM quorum.setting WHERE key <> ''
+		UNION ALL
+		SELECT 'upgraded_table', table_id::text, '{}' FROM quorum.replicated_table
+		WHERE schema_name <> 'quorum' AND EXISTS (SELECT FROM quorum.table_ddl WHERE table_id = 0)
 		UNION ALL
 		(SELECT 'message', queue, jsonb_build_object('id', id, 'state', state, 'priority', priority,
 				'sent', sent - (SELECT max(sent) FROM quorum.message), 'not_before', not_before,
@@ -102,6 +108,8 @@ BEGIN
 	WHEN 'name_rule' THEN
 		PERFORM quorum.use_services();
 		INSERT INTO quorum.name_rule VALUES (NEW.name, NEW.data ->> 'role_name') ON CONFLICT DO NOTHING;
+	WHEN 'upgraded_table' THEN
+		INSERT INTO quorum.upgraded_table VALUES (NEW.name::bigint) ON CONFLICT DO NOTHING;
 	WHEN 'setting' THEN
 		PERFORM quorum.set(NEW.name, NEW.data -> 'value');
 		UPDATE quorum.setting SET version = (NEW.data ->> 'version')::bigint
@@ -206,6 +214,58 @@ $$;
 DROP FUNCTION quorum.node_counters(), quorum.node_counters_1_1(), quorum.node_counters_1_2(),
 	quorum.node_members_1_1(), quorum.node_members_1_2(), quorum.node_status_1_1(),
 	quorum.node_status_1_2(), quorum.token_samples();
+
+/* ---- suspension ---- */
+
+ALTER TABLE quorum.suspended_table ADD is_upgraded boolean;
+COMMENT ON COLUMN quorum.suspended_table.table_id IS
+	'the number that the table had in the log; negative in the rows that follow an upgrade''s changes';
+COMMENT ON COLUMN quorum.suspended_table.schema_name IS 'its schema when the row was added';
+COMMENT ON COLUMN quorum.suspended_table.table_name IS 'its name then; empty if it is only referenced';
+COMMENT ON COLUMN quorum.suspended_table.shared_checksum IS 'empty, unless release 1.5 has added the row';
+COMMENT ON COLUMN quorum.suspended_table.own_checksum IS 'the same';
+COMMENT ON COLUMN quorum.suspended_table.is_stale IS
+	'this node may have skipped commits to the table, and lacks them until the resumption';
+COMMENT ON COLUMN quorum.suspended_table.is_upgraded IS
+	'true once a session with quorum.ddl set to local has committed here; null before';
+
+DROP FUNCTION quorum.suspend_tables();
+
+CREATE TABLE quorum.upgraded_table
+(
+	table_id bigint PRIMARY KEY
+);
+REVOKE ALL ON quorum.upgraded_table FROM PUBLIC;
+COMMENT ON TABLE quorum.upgraded_table IS
+	'internal: the tables whose upgrades a server outside the cluster has had; a join reads it';
+COMMENT ON COLUMN quorum.upgraded_table.table_id IS 'the table''s number in the log; 0 stands for all tables';
+
+CREATE FUNCTION quorum.suspend_tables(relations regclass[] DEFAULT NULL) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_suspend_tables' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.suspend_tables(regclass[]) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.suspend_tables(regclass[]) TO quorum_admin;
+COMMENT ON FUNCTION quorum.suspend_tables(regclass[]) IS
+	'freezes these marked tables, or all, on every node, so that an application can upgrade each copy';
+
+COMMENT ON FUNCTION quorum.resume_tables(bool) IS
+	'shares the suspended tables again; with overwrite, upgraded copies that have other rows get '
+	'those of this node. On a server that has missed that call, confirms that it is upgraded';
+
+CREATE OR REPLACE VIEW quorum.tables AS
+	SELECT r.schema_name, r.table_name,
+		   CASE WHEN h.quarantined_index IS NOT NULL THEN 'quarantined'
+				WHEN r.state = 'a' THEN 'active' ELSE 'copying' END AS state,
+		   r.row_count,
+		   CASE WHEN c.reltuples >= 0 THEN c.reltuples::bigint END AS estimated_rows,
+		   m.node_name AS origin_node,
+		   r.activated_index, r.table_id
+	FROM quorum.replicated_table r
+		 LEFT JOIN pg_catalog.pg_class c ON c.oid = r.relation
+		 LEFT JOIN quorum.table_health h ON h.table_id = r.table_id
+		 LEFT JOIN quorum.node_members() m ON m.node_id = r.origin_node
+	UNION ALL
+	SELECT s.schema_name, s.table_name, 'suspended', NULL, NULL, NULL, NULL, s.table_id
+	FROM quorum.suspended_table s WHERE s.table_id >= 0;
 
 /* ---- voters ---- */
 

@@ -13,7 +13,10 @@ CREATE FUNCTION quorum.check_dump_access(kind text, name text, restores bool) RE
 	LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 AS $$
 BEGIN
-	IF restores THEN
+	/* These rows reveal nothing, and a server that lacks them is only asked once more before it joins. */
+	IF kind = 'upgraded_table' THEN
+		RETURN NOT restores OR has_function_privilege('quorum.resume_tables(bool)', 'EXECUTE');
+	ELSIF restores THEN
 		IF has_function_privilege(CASE kind
 				WHEN 'message' THEN 'quorum.send(text, jsonb, text, int, interval, int)'
 				WHEN 'setting' THEN 'quorum.set(text, jsonb, bigint)'
@@ -49,6 +52,9 @@ CREATE VIEW quorum.service_rows WITH (security_barrier) AS
 		UNION ALL
 		SELECT 'setting', key, jsonb_build_object('value', value, 'version', version)
 		FROM quorum.setting WHERE key <> ''
+		UNION ALL
+		SELECT 'upgraded_table', table_id::text, '{}' FROM quorum.replicated_table
+		WHERE schema_name <> 'quorum' AND EXISTS (SELECT FROM quorum.table_ddl WHERE table_id = 0)
 		UNION ALL
 		(SELECT 'message', queue, jsonb_build_object('id', id, 'state', state, 'priority', priority,
 				'sent', sent - (SELECT max(sent) FROM quorum.message), 'not_before', not_before,
@@ -98,6 +104,8 @@ BEGIN
 	WHEN 'name_rule' THEN
 		PERFORM quorum.use_services();
 		INSERT INTO quorum.name_rule VALUES (NEW.name, NEW.data ->> 'role_name') ON CONFLICT DO NOTHING;
+	WHEN 'upgraded_table' THEN
+		INSERT INTO quorum.upgraded_table VALUES (NEW.name::bigint) ON CONFLICT DO NOTHING;
 	WHEN 'setting' THEN
 		PERFORM quorum.set(NEW.name, NEW.data -> 'value');
 		UPDATE quorum.setting SET version = (NEW.data ->> 'version')::bigint

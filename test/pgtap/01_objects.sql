@@ -10,7 +10,7 @@ SELECT has_role('quorum_client');
 
 SELECT tables_are('quorum', ARRAY['service_dump', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl',
-	'suspended_table', 'suspended_key']);
+	'suspended_table', 'suspended_key', 'upgraded_table']);
 SELECT views_are('quorum', ARRAY['service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
 	'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'unreplicated_objects', 'subscriptions', 'locks', 'messages', 'settings', 'configuration']);
 SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'node_snapshot', 'node_token_memory', 'instance_id', 'table_shape', 'table_definition',

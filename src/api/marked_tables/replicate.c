@@ -327,7 +327,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 		table->table_id = replicated_table_draw_id(own_node_id);
 		table_copy_reserve_name(relation, table->table_id);
 		check_not_replicated(relation, own_node_id);
-		if (!marking->resumes && relation_is_suspended(lfirst_oid(cell)))
+		if (!marking->resumes && relation_awaits_resumption(lfirst_oid(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("table \"%s\" is suspended", RelationGetRelationName(relation)),
@@ -419,7 +419,7 @@ quorum_replicate(PG_FUNCTION_ARGS)
 }
 
 /* In OID order: concurrent calls do not deadlock, and a table follows an older one whose sequence it uses. */
-static List *
+List *
 read_relation_ids(ArrayType *array)
 {
 	List	   *relation_ids = NIL;

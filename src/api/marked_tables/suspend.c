@@ -1,6 +1,6 @@
 /*
  * suspend.c
- *	  quorum.suspend_tables() and quorum.resume_tables().  schema/marked_tables/suspension.h has the design.
+ *	  quorum.suspend_tables() and quorum.resume_tables().  schema/marked_tables/README has the rules.
  *
  * Process: client backend.  Both are changes of the caller's transaction, so an interruption leaves nothing.
  *
@@ -9,44 +9,39 @@
 #include "postgres.h"
 
 #include "fmgr.h"
+#include "mb/pg_wchar.h"
 #include "storage/lmgr.h"
+#include "utils/array.h"
+#include "utils/lsyscache.h"
 
 #include "api/marked_tables/replicate.h"
 #include "api/marked_tables/table_check.h"
+#include "base/catalog/extension_version.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
 #include "base/node/shmem.h"
+#include "base/util/attempt.h"
 #include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
+#include "base/util/short_locks.h"
 #include "base/util/wait.h"
-#include "ipc/status/node_problems.h"
+#include "ipc/apply/resync_state.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
 #include "schema/marked_tables/suspension.h"
+#include "tables/definitions/name_conflicts.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
+#include "transaction/sessions/refusal.h"
 
 #define LATE_POLL_MS 100
 
 PG_FUNCTION_INFO_V1(quorum_suspend_tables);
 PG_FUNCTION_INFO_V1(quorum_resume_tables);
-
-/*
- * The suspended tables, and the local ones that they reference.  The argument is a condition on the
- * foreign key `k`.
- */
-#define RESUMED_RELIDS \
-	"WITH RECURSIVE resumed (oid) AS (" SUSPENDED_RELIDS " UNION SELECT confrelid" \
-	" FROM resumed JOIN pg_constraint AS k ON conrelid = resumed.oid AND contype = 'f'" \
-	" WHERE confrelid NOT IN (SELECT relation FROM quorum.replicated_table) AND %s)" \
-	" SELECT oid FROM resumed ORDER BY 1"
-
-/* The referenced table was created after the suspension.  OIDs wrap around. */
-#define REFERENCES_NEW_TABLE \
-	"EXISTS (SELECT FROM quorum.suspended_table WHERE (confrelid::int8 - newest_oid::int8) & 2147483648 = 0)"
 
 /* The call may follow its counterpart on another node at once, so this node catches up first. */
 static void
@@ -74,9 +69,43 @@ marked_tables_of_users(void)
 	return relids;
 }
 
-static void
-lock_on_all_nodes(const List *relids)
+/* The marked tables among those that the caller has named, in OID order.  NULL stands for all. */
+static List *
+tables_to_suspend(ArrayType *named)
 {
+	List	   *marked = marked_tables_of_users();
+	List	   *relids = named != NULL ? read_relation_ids(named) : marked;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		Oid			relid = lfirst_oid(cell);
+
+		check_caller_may_replicate(relid);
+		if (!list_member_oid(marked, relid) && !relation_is_suspended(relid))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("table \"%s\" is not a marked table", get_rel_name(relid)),
+					 errhint("See quorum.tables.")));
+	}
+	return list_difference_oid(relids, list_difference_oid(relids, marked));
+}
+
+static void
+try_locks(void *relids)
+{
+	short_lock_relations(relids, AccessExclusiveLock);
+}
+
+/*
+ * Rule 6: a request for ACCESS EXCLUSIVE blocks all later readers, and a backup may hold its lock for hours.
+ * So this waits for the tables' present users on all nodes, outside the lock queues.  Returns the TableLocks.
+ */
+static List *
+await_users(List *relids)
+{
+	Backoff		backoff = {0};
+	Attempt		attempt;
 	List	   *locks = NIL;
 	ListCell   *cell;
 
@@ -88,9 +117,46 @@ lock_on_all_nodes(const List *relids)
 		locks = lappend(locks, lock);
 	}
 	cluster_locks_await_holders(locks, false);
-	cluster_locks_take(locks);
-	foreach(cell, relids)
-		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+
+	/* The locks are given back at once: this node may have to apply entries before the caller takes them. */
+	attempt_begin(&attempt);
+	while (!short_locks_try(&backoff, try_locks, relids))
+		short_locks_back_off(&backoff);
+	attempt_take_back(&attempt);
+	return locks;
+}
+
+/* ---- suspending ---- */
+
+static void
+check_suspension(const List *relids)
+{
+	List	   *others = list_difference_oid(marked_tables_of_users(), relids);
+	List	   *keys = internal_query_texts("SELECT conrelid, confrelid FROM pg_constraint WHERE contype = 'f'",
+											0, NULL, NULL);
+
+	/* A resumption shares all suspended tables, and would do so in the middle of the other upgrade. */
+	if (suspended_tables_exist())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("other tables are suspended already"),
+				 errdetail("Suspended tables: %s.", suspended_tables_describe()),
+				 errhint("Retry after quorum.resume_tables() has been called for those.")));
+
+	/* The key's checks and actions would join a table that all servers write to one that each has for itself. */
+	for (int i = 0; i < list_length(keys); i += 2)
+	{
+		Oid			from = atooid(list_nth(keys, i));
+		Oid			to = atooid(list_nth(keys, i + 1));
+
+		if ((list_member_oid(relids, from) && list_member_oid(others, to)) ||
+			(list_member_oid(others, from) && list_member_oid(relids, to)))
+			ereport(ERROR,
+					(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+					 errmsg("cannot suspend only one side of a foreign key between marked tables"),
+					 errdetail("Table %s references table %s.", qualified_name_of(from), qualified_name_of(to)),
+					 errhint("Name both tables.")));
+	}
 }
 
 static void
@@ -109,25 +175,35 @@ suspend_table(Oid relid)
 Datum
 quorum_suspend_tables(PG_FUNCTION_ARGS)
 {
+	/* In extension 1.5 the function has no argument. */
+	ArrayType  *named = PG_NARGS() > 0 && !PG_ARGISNULL(0) ? PG_GETARG_ARRAYTYPE_P(0) : NULL;
 	List	   *relids;
 	ListCell   *cell;
 
+	if (named != NULL && array_contains_nulls(named))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("argument of quorum.suspend_tables() must not contain null")));
 	begin_call();
-	relids = marked_tables_of_users();
+	relids = tables_to_suspend(named);
 	if (relids == NIL)
 	{
 		ereport(NOTICE, (errmsg("there is no marked table to suspend")));
 		PG_RETURN_VOID();
 	}
+	check_suspension(relids);
+	cluster_locks_take(await_users(relids));
 	foreach(cell, relids)
-		check_caller_may_replicate(lfirst_oid(cell));
-	lock_on_all_nodes(relids);
-	if (!equal(relids, marked_tables_of_users()))
+		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+
+	/* The schema change lock of all nodes now keeps other suspensions and migrations out. */
+	if (!equal(relids, tables_to_suspend(named)))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent DDL"),
 				 errdetail("Another transaction has changed which tables are marked."),
 				 errhint("Retry the transaction.")));
+	check_suspension(relids);
 	foreach(cell, relids)
 		suspend_table(lfirst_oid(cell));
 	foreach(cell, relids)
@@ -136,55 +212,70 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* Why apply has stopped at a resumption that this node has missed; NULL if it has not. */
-static const char *
-why_not_upgraded(NodeProblems *problems)
-{
-	node_problems_get(problems);
-	return (problems->kinds & PROBLEM_BIT(PROBLEM_NOT_UPGRADED)) != 0 ? problems->details[PROBLEM_NOT_UPGRADED] : NULL;
-}
+/* ---- resuming ---- */
 
-/*
- * Returns false unless this node has missed the resumption.  The confirmation lasts for one attempt of the apply
- * worker.  If it lasted longer, a call that came too early would let the node continue in the middle of its upgrade.
- */
-static bool
-resume_late(bool overwrite)
+static void
+check_caller_may_resume(void)
 {
-	NodeProblems *problems = palloc(sizeof(NodeProblems));
-	uint64		table_id = suspended_tables_first_id();
-	const char *reason;
 	ListCell   *cell;
 
-	if (table_id == 0 || why_not_upgraded(problems) == NULL)
-		return false;
-	foreach(cell, suspended_tables_list())
+	foreach(cell, suspended_tables_list(REFERENCED_NONE))
 		check_caller_may_replicate(lfirst_oid(cell));
-	upgrade_confirm(table_id, overwrite);
+}
 
-	/* The next attempt has another result than this one, whether it succeeds or fails. */
-	node_problem_set(PROBLEM_NOT_UPGRADED, SUSPENSION_AWAITS_CALL);
-	for (;;)
+/* Rule 3.  The caller's word holds for one resync, so a call that comes too early leaves nothing behind. */
+static void
+resume_late(uint64 table_id)
+{
+	ResyncResult result;
+	const char *set_aside;
+
+	check_caller_may_resume();
+	if (!resync_request_submit(&(ResyncRequest) {.is_upgraded = true}))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("a resync of this node has already been requested"),
+				 errhint("See quorum.snapshot_progress, and repeat the call if that resync fails.")));
+	shmem_wake_apply();
+	while (!resync_request_poll(&result))
 	{
-		reason = why_not_upgraded(problems);
-		if (!suspended_table_has_id(table_id))
-			return true;
-		if (reason == NULL)
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("could not resume the tables on this node"),
-					 errdetail_internal("%s", shmem_last_error()),
-					 errhint("Fix the cause, and repeat the call.")));
-		if (strcmp(reason, SUSPENSION_AWAITS_CALL) != 0)
-			suspension_report_not_upgraded(reason);
-		wait_a_moment(LATE_POLL_MS, WAIT_READ);
+		if (shmem_log_is_gone())
+			report_node_is_out();
+		wait_a_moment(LATE_POLL_MS, WAIT_OTHER_NODE);
 	}
+	if (result.sqlerrcode != 0)
+		ereport(ERROR,
+				(errcode(result.sqlerrcode),
+				 errmsg("could not resume the tables on this node: %.*s",
+						pg_encoding_verifymbstr(GetDatabaseEncoding(), result.message, (int) strlen(result.message)),
+						result.message),
+				 errhint("Fix the cause, and repeat the call.")));
+	if (suspended_table_has_id(table_id))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not resume the tables on this node: the donor has not resumed them yet"),
+				 errhint("Repeat the call.")));
+	set_aside = name_conflicts_describe();
+	if (set_aside != NULL)
+		ereport(NOTICE,
+				(errmsg("this node has the cluster's rows now, and keeps its own former ones in %s", set_aside),
+				 errhint("Drop those when you no longer need them.")));
+}
+
+/* Rule 4.  api/cluster/join_upgrade.c reads the row, and the next leave deletes it. */
+static void
+confirm_upgrade_for_join(void)
+{
+	internal_query_run("INSERT INTO quorum.upgraded_table VALUES (0) ON CONFLICT DO NOTHING");
+	ereport(NOTICE,
+			(errmsg("this server is in no cluster, and now counts as upgraded when it joins one")));
 }
 
 Datum
 quorum_resume_tables(PG_FUNCTION_ARGS)
 {
 	Marking		marking = {.resumes = true};
+	uint64		late_id;
 	CatalogBracket bracket;
 
 	if (PG_ARGISNULL(0))
@@ -193,24 +284,39 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 				 errmsg("argument of quorum.resume_tables() must not be null")));
 	marking.overwrite = PG_GETARG_BOOL(0);
 	require_shared_state();
-	if (resume_late(marking.overwrite))
+	if (!has_identity_file() && !replicated_or_suspended_tables_exist() && extension_age() == EXTENSION_CURRENT)
+	{
+		confirm_upgrade_for_join();
 		PG_RETURN_VOID();
+	}
+	late_id = resync_state_late_table();
+	if (suspended_table_has_id(late_id))
+	{
+		resume_late(late_id);
+		PG_RETURN_VOID();
+	}
 	begin_call();
 	if (!suspended_tables_exist())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("no table is suspended on this node"),
-				 errhint("See quorum.tables. A node that has joined after quorum.suspend_tables() cannot resume the tables.")));
+				 errhint("See quorum.tables.")));
 	if (stale_tables_exist())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot resume the tables from a node whose rows are stale"),
-				 errdetail("This node has missed commits from before the suspension."),
+				 errdetail("This node has learned of the suspension in a resync, and may lack earlier commits."),
 				 errhint("Call quorum.resume_tables(overwrite => true) on a node that has them. See quorum.problems.")));
 
+	check_caller_may_resume();
+	catalog_bracket_open(&bracket);
+	suspended_tables_follow_catalog();	/* release 1.5 may have seen the upgrade */
+	catalog_bracket_close(&bracket);
+	(void) await_users(suspended_tables_list(REFERENCED_ALL));
+	marking.origin_is_upgraded = suspended_tables_are_upgraded();
+
 	/* An older local table has each server's own rows, and `overwrite` was not meant for those. */
-	replicate_together(internal_query_oids(psprintf(RESUMED_RELIDS, marking.overwrite ? REFERENCES_NEW_TABLE : "true")),
-					   &marking);
+	replicate_together(suspended_tables_list(marking.overwrite ? REFERENCED_NEW : REFERENCED_ALL), &marking);
 	catalog_bracket_open(&bracket);
 	suspension_end(&marking);
 	catalog_bracket_close(&bracket);

@@ -50,6 +50,10 @@ extern bool replicated_tables_exist(void);
 extern bool relation_is_shared(Oid relid);
 extern bool shared_tables_exist(void);
 
+/* From the cache.  suspended_tables.h has the rest. */
+extern bool relation_is_suspended(Oid relid);
+extern bool any_relation_is_suspended(void);
+
 /* For the leftovers of REINDEX CONCURRENTLY, which would keep a suspended table from being resumed. */
 extern bool relation_is_marked_or_suspended(Oid relid);
 extern bool replicated_or_suspended_tables_exist(void);

@@ -2,17 +2,15 @@
  * suspended_tables.c
  *	  Reads and changes quorum.suspended_table and quorum.suspended_key; see the header.
  *
- * Locks: ACCESS EXCLUSIVE on a table that is released; an advisory lock that confirms an upgrade.
+ * Locks: SHARE ROW EXCLUSIVE on a table that is frozen, and ACCESS EXCLUSIVE on one that is released.
  */
 #include "postgres.h"
 
-#include "catalog/namespace.h"
 #include "commands/trigger.h"
-#include "miscadmin.h"
 #include "storage/lmgr.h"
-#include "storage/lock.h"
 #include "utils/lsyscache.h"
 
+#include "base/catalog/extension_version.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
 #include "base/node/config.h"
@@ -21,7 +19,51 @@
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 
-#define UPGRADE_LOCK_CLASS 0x5159	/* in the advisory lock's tag; PostgreSQL uses 1 and 2 */
+bool		transaction_is_upgrade = false;
+
+#define NAMED_RELIDS \
+	"SELECT c.oid FROM quorum.suspended_table JOIN pg_class AS c ON c.oid = relation WHERE table_name <> ''"
+
+/* Those, and the local tables that they reference.  The argument is a condition on the foreign key. */
+#define REACHED_RELIDS \
+	"WITH RECURSIVE reached (oid) AS (" NAMED_RELIDS " UNION SELECT confrelid" \
+	" FROM reached JOIN pg_constraint ON conrelid = reached.oid AND contype = 'f'" \
+	" WHERE confrelid NOT IN (SELECT relation FROM quorum.replicated_table) AND %s)" \
+	" SELECT oid FROM reached ORDER BY 1"
+
+static const char *const reference_conditions[] = {
+	[REFERENCED_NONE] = "false",
+	[REFERENCED_NEW] =			/* OIDs wrap around */
+	"EXISTS (SELECT FROM quorum.suspended_table WHERE (confrelid::int8 - newest_oid::int8) & 2147483648 = 0)",
+	[REFERENCED_ALL] = "true"
+};
+
+/*
+ * Adds the present name of each table in the record, and the present table of each name.  A resumption
+ * that is deleting the record is waited for, so that no new row outlasts it.
+ */
+static const char follow_names_query[] =
+	"INSERT INTO quorum.suspended_table"
+	" SELECT hashtextextended(format('%s %I.%I', c.oid, nspname, relname), 0) | (1::int8 << 63),"
+	"  c.oid, nspname, relname, newest_oid, '', '', is_stale"
+	" FROM quorum.suspended_table AS s"
+	" JOIN pg_class AS c ON c.oid = ANY (ARRAY[relation, (SELECT t.oid FROM pg_class AS t"
+	"  JOIN pg_namespace AS m ON m.oid = t.relnamespace"
+	"  WHERE m.nspname = schema_name AND t.relname = table_name AND t.relkind IN ('r', 'p'))]::oid[])"
+	" JOIN pg_namespace AS n ON n.oid = relnamespace"
+	" WHERE table_name <> '' AND c.oid NOT IN (SELECT relation FROM quorum.replicated_table)"
+	" AND (c.oid, nspname, relname) NOT IN (SELECT relation, schema_name, table_name FROM quorum.suspended_table)"
+	" FOR SHARE OF s ON CONFLICT DO NOTHING RETURNING 1";
+
+/* The same for the referenced table $1.  It is as stale as the others, which the upgrade may have copied into it. */
+static const char add_referenced_query[] =
+	"INSERT INTO quorum.suspended_table SELECT -$1::int8, $1, '', '', newest_oid, '', '', is_stale"
+	" FROM quorum.suspended_table WHERE table_id >= 0 LIMIT 1 FOR SHARE ON CONFLICT DO NOTHING";
+
+static const char unfrozen_query[] =
+	"SELECT DISTINCT c.oid FROM quorum.suspended_table JOIN pg_class AS c ON c.oid = relation"
+	" WHERE relkind IN ('r', 'p') AND NOT EXISTS (SELECT FROM pg_trigger"
+	"  WHERE tgrelid = c.oid AND tgname = '" COPY_TRIGGER_NAME "' AND tgenabled = 'A') ORDER BY 1";
 
 /* Writes an expression for the hash of the primary key of table $1, whose alias is $2. */
 static const char key_hash_query[] =
@@ -29,25 +71,33 @@ static const char key_hash_query[] =
 	" FROM pg_constraint, unnest(conkey) WITH ORDINALITY AS k (attnum, n) JOIN pg_attribute USING (attnum)"
 	" WHERE conrelid = $1 AND contype = 'p' AND attrelid = $1";
 
-/* Returns the first value of the result, or NULL. */
+/* Are the keys of table $1 noted?  Release 1.5, which left checksums, noted them at the suspension. */
+static const char keys_are_noted_query[] =
+	"SELECT own_checksum <> '' OR EXISTS (SELECT FROM quorum.suspended_key WHERE relation = $1)"
+	" FROM quorum.suspended_table WHERE relation = $1 AND table_id >= 0";
+
+/* Returns the first value of the result, or NULL.  The statement may use the relation as $1. */
 static char *
-run(const char *sql)
+run_for(const char *sql, Oid relid)
 {
-	SqlResult	result = sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT});
+	SqlResult	result = sql_execute(sql, (SqlOptions) {.flags = SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT,
+									 .parameters = {OID_PARAMETER(relid)}});
 
 	return sql_text(&result, 0, 0);
 }
 
+static char *
+run(const char *sql)
+{
+	return run_for(sql, InvalidOid);
+}
+
+/* ---- questions ---- */
+
 bool
 suspended_tables_exist(void)
 {
-	return run("SELECT 1 FROM quorum.suspended_table LIMIT 1") != NULL;
-}
-
-bool
-relation_is_suspended(Oid relid)
-{
-	return run(psprintf("SELECT 1 FROM quorum.suspended_table WHERE relation = %u::oid", relid)) != NULL;
+	return suspended_tables_first_id() != 0;
 }
 
 bool
@@ -56,25 +106,38 @@ suspended_table_has_id(uint64 table_id)
 	return run(psprintf("SELECT 1 FROM quorum.suspended_table WHERE table_id = " INT64_FORMAT, (int64) table_id)) != NULL;
 }
 
-List *
-suspended_tables_list(void)
+uint64
+suspended_tables_first_id(void)
 {
-	return internal_query_oids(SUSPENDED_RELIDS " GROUP BY 1 ORDER BY 1");
+	char	   *id = run("SELECT min(table_id) FROM quorum.suspended_table WHERE table_id >= 0");
+
+	return id != NULL ? (uint64) strtoi64(id, NULL, 10) : 0;
+}
+
+List *
+suspended_tables_list(ReferencedTables referenced)
+{
+	return internal_query_oids(psprintf(REACHED_RELIDS, reference_conditions[referenced]));
+}
+
+bool
+relation_awaits_resumption(Oid relid)
+{
+	return run_for("SELECT 1 FROM quorum.suspended_table WHERE relation = $1 AND table_name <> ''", relid) != NULL;
 }
 
 char *
 suspended_tables_describe(void)
 {
 	return run("SELECT string_agg(format('%I.%I%s', schema_name, table_name, CASE WHEN is_stale THEN ' (stale)' END),"
-			   " ', ' ORDER BY schema_name, table_name) FROM quorum.suspended_table");
+			   " ', ' ORDER BY schema_name, table_name) FROM quorum.suspended_table WHERE table_id >= 0");
 }
 
 /* Our own statements are exempt: the comparison before a resumption alters the table, and rolls that back. */
 bool
 relation_is_frozen(Oid relid)
 {
-	return quorum_ddl != DDL_LOCAL && !am_apply_worker && !sql_is_running() &&
-		OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true)) && relation_is_suspended(relid);
+	return quorum_ddl != DDL_LOCAL && !am_apply_worker && !sql_is_running() && relation_is_suspended(relid);
 }
 
 void
@@ -83,11 +146,95 @@ report_suspended_table(Oid relid)
 	ereport(ERROR,
 			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 			 errmsg("cannot change suspended table \"%s\"", get_rel_name(relid)),
-			 errdetail("The marked tables are read-only until quorum.resume_tables() is called."),
+			 errdetail("The table is read-only until quorum.resume_tables() is called."),
 			 errhint("To upgrade this node's copy, set quorum.ddl to \"local\".")));
 }
 
-/* ---- changes ---- */
+/* ---- the frozen tables ---- */
+
+void
+suspended_table_add(Oid relid, uint64 table_id, bool is_stale)
+{
+	replicated_table_leave_copy(relid, SUSPENDED_TRIGGER_ARGUMENT);
+	(void) run_for(psprintf("INSERT INTO quorum.suspended_table"
+							" SELECT " INT64_FORMAT ", c.oid, nspname, relname, %u, '', '', %s"
+							" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace WHERE c.oid = $1",
+							(int64) table_id, get_trigger_oid(relid, COPY_TRIGGER_NAME, false),
+							is_stale ? "true" : "false"), relid);
+	replicated_tables_invalidate();
+}
+
+void
+suspended_tables_follow_catalog(void)
+{
+	bool		has_grown = run(follow_names_query) != NULL;
+	List	   *reached = suspended_tables_list(REFERENCED_ALL);
+	List	   *recorded = internal_query_oids("SELECT relation::oid FROM quorum.suspended_table");
+	List	   *referenced = internal_query_oids("SELECT relation::oid FROM quorum.suspended_table"
+												 " WHERE table_name = ''");
+	ListCell   *cell;
+
+	foreach(cell, list_difference_oid(referenced, reached))
+		suspended_table_release(lfirst_oid(cell));
+	foreach(cell, list_difference_oid(reached, recorded))
+	{
+		(void) run_for(add_referenced_query, lfirst_oid(cell));
+		has_grown = true;
+	}
+
+	/* CREATE TRIGGER waits for the table's writers, so no write commits after this transaction. */
+	foreach(cell, internal_query_oids(unfrozen_query))
+		replicated_table_leave_copy(lfirst_oid(cell), SUSPENDED_TRIGGER_ARGUMENT);
+	if (has_grown)
+		replicated_tables_invalidate();
+}
+
+static void
+thaw(Oid relid)
+{
+	LockRelationOid(relid, AccessExclusiveLock);
+	if (get_rel_name(relid) != NULL)
+		(void) replicated_table_end_copy(relid);
+}
+
+void
+suspended_table_release(Oid relid)
+{
+	thaw(relid);
+	if (!relation_is_suspended(relid))
+		return;
+
+	/* Also the rows of a dropped table whose name it has taken, or rule 1 would freeze it again. */
+	(void) run_for("DELETE FROM quorum.suspended_table WHERE relation = $1"
+				   " OR NOT EXISTS (SELECT FROM pg_class WHERE oid = relation) AND table_name <> ''"
+				   " AND (schema_name, table_name) IN"
+				   "  (SELECT schema_name, table_name FROM quorum.suspended_table WHERE relation = $1)", relid);
+	replicated_tables_invalidate();
+}
+
+void
+suspended_tables_release_all(void)
+{
+	List	   *relids;
+	ListCell   *cell;
+
+	/* DDL that commits meanwhile can add rows. */
+	while ((relids = internal_query_oids("SELECT DISTINCT relation::oid FROM quorum.suspended_table ORDER BY 1")) != NIL)
+	{
+		foreach(cell, relids)
+		{
+			thaw(lfirst_oid(cell));
+			(void) run_for("DELETE FROM quorum.suspended_table WHERE relation = $1", lfirst_oid(cell));
+		}
+		replicated_tables_invalidate();
+	}
+
+	/* Readers of the tables are waiting, and there may be millions of keys. */
+	if (run("SELECT 1 FROM quorum.suspended_key LIMIT 1") != NULL)
+		internal_query_run("TRUNCATE quorum.suspended_key");
+}
+
+/* ---- what an upgrade has done ---- */
 
 static char *
 key_hash(Oid relid, const char *alias)
@@ -97,88 +244,77 @@ key_hash(Oid relid, const char *alias)
 }
 
 void
-suspended_table_add(Oid relid, uint64 table_id, const char *shared_sum, const char *own_sum)
+suspended_table_note_keys(Oid relid)
 {
-	replicated_table_leave_copy(relid, SUSPENDED_TRIGGER_ARGUMENT);
-	(void) run(psprintf("INSERT INTO quorum.suspended_table"
-						" SELECT " INT64_FORMAT ", c.oid, nspname, relname, %u, %s, %s, false"
-						" FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace WHERE c.oid = %u",
-						(int64) table_id, get_trigger_oid(relid, COPY_TRIGGER_NAME, false),
-						quote_literal_cstr(shared_sum), quote_literal_cstr(own_sum), relid));
-	(void) run(psprintf("INSERT INTO quorum.suspended_key SELECT %u::oid, %s FROM ONLY %s AS t",
-						relid, key_hash(relid, "t"), qualified_name_of(relid)));
-	replicated_tables_invalidate();
+	const char *are_noted = run_for(keys_are_noted_query, relid);
+
+	/*
+	 * The statement asks again, so that one snapshot shows both the rows and that no other session has
+	 * committed a change of them.  The hash 0 records that the keys are noted, also of an empty table.
+	 */
+	if (are_noted != NULL && are_noted[0] == 'f')
+		(void) run_for(psprintf("INSERT INTO quorum.suspended_key SELECT $1, hash"
+								" FROM (SELECT 0 UNION ALL SELECT %s FROM ONLY %s AS t) AS keys (hash)"
+								" WHERE NOT (%s) ORDER BY hash",
+								key_hash(relid, "t"), qualified_name_of(relid), keys_are_noted_query), relid);
 }
 
 void
-suspended_tables_note_stale(bool are_all_stale)
+suspended_table_before_write(Oid relid)
 {
-	if (suspended_tables_exist() &&
-		run(psprintf("UPDATE quorum.suspended_table SET is_stale = true WHERE own_checksum <> shared_checksum OR %s"
-					 " RETURNING 1", are_all_stale ? "true" : "false")) != NULL)
-		replicated_tables_invalidate();
+	/* An upgrade may have added a foreign key to a table that is still marked.  Its action must not stop apply. */
+	if (am_apply_worker)
+		return;
+	if (quorum_ddl != DDL_LOCAL)
+		report_suspended_table(relid);
+	transaction_is_upgrade = true;
+	suspended_table_note_keys(relid);
 }
 
 char *
 suspended_table_had_row(Oid relid, const char *alias)
 {
-	if (!relation_is_suspended(relid))
+	const char *are_noted = run_for(keys_are_noted_query, relid);
+
+	if (are_noted == NULL)
 		return "false";
+	if (are_noted[0] == 'f')
+		return "true";			/* no upgrade has added a row or changed a key */
 	return psprintf("EXISTS (SELECT FROM quorum.suspended_key AS k WHERE k.relation = %u::oid AND k.key_hash = %s)",
 					relid, key_hash(relid, alias));
 }
 
 void
-suspended_table_release(Oid relid)
+suspended_tables_note_upgrade(void)
 {
-	LockRelationOid(relid, AccessExclusiveLock);
-	if (get_rel_name(relid) != NULL)
-		(void) replicated_table_end_copy(relid);
-	if (!relation_is_suspended(relid))
-		return;
-	(void) run(psprintf("DELETE FROM quorum.suspended_table WHERE relation = %u::oid", relid));
-	(void) run(psprintf("DELETE FROM quorum.suspended_key WHERE relation = %u::oid", relid));
-	replicated_tables_invalidate();
+	/*
+	 * The transaction that suspends the tables is no upgrade, whatever its settings are.  A locked row
+	 * is being noted or deleted by another transaction.
+	 */
+	if (extension_age() == EXTENSION_CURRENT)
+		(void) run("UPDATE quorum.suspended_table SET is_upgraded = true WHERE table_id IN"
+				   " (SELECT table_id FROM quorum.suspended_table WHERE table_id >= 0 AND is_upgraded IS NULL"
+				   "  AND xmin <> pg_current_xact_id()::xid FOR UPDATE SKIP LOCKED)");
 }
 
-void
-suspended_tables_release_all(void)
+/* 't' or 'f'; 0 if there is no record. */
+static char
+upgrade_state(void)
 {
-	ListCell   *cell;
+	const char *state = extension_age() != EXTENSION_CURRENT ? NULL :
+		run("SELECT bool_or(is_upgraded IS TRUE) FROM quorum.suspended_table");
 
-	foreach(cell, internal_query_oids("SELECT relation::oid FROM quorum.suspended_table ORDER BY 1"))
-		suspended_table_release(lfirst_oid(cell));
-}
-
-/* ---- confirming an upgrade ---- */
-
-uint64
-suspended_tables_first_id(void)
-{
-	char	   *id = run("SELECT min(table_id) FROM quorum.suspended_table");
-
-	return id != NULL ? (uint64) strtoi64(id, NULL, 10) : 0;
-}
-
-/* The tag has a table's ID, so that a confirmation does not count for a later suspension too. */
-static bool
-lock_confirmation(uint64 table_id, LOCKMODE mode, bool dont_wait)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, (uint32) (table_id >> 32), (uint32) table_id, UPGRADE_LOCK_CLASS);
-	return LockAcquire(&tag, mode, false, dont_wait) != LOCKACQUIRE_NOT_AVAIL;
-}
-
-void
-upgrade_confirm(uint64 table_id, bool overwrite)
-{
-	(void) lock_confirmation(table_id, overwrite ? RowShareLock : AccessShareLock, false);
+	return state != NULL ? state[0] : 0;
 }
 
 bool
-upgrade_is_confirmed(bool with_overwrite)
+suspended_tables_are_upgraded(void)
 {
-	/* EXCLUSIVE conflicts only with the stronger of the two modes above. */
-	return !lock_confirmation(suspended_tables_first_id(), with_overwrite ? ExclusiveLock : AccessExclusiveLock, true);
+	return upgrade_state() == 't';
+}
+
+bool
+suspended_tables_await_upgrade(void)
+{
+	return upgrade_state() == 'f';
 }

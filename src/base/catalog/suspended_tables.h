@@ -1,10 +1,12 @@
 /*
  * suspended_tables.h
- *	  This node's list of the tables that quorum.suspend_tables() has frozen.
+ *	  This node's record of the suspension, quorum.suspended_table, and the freeze that follows from it.
  *
- * A suspended table is not replicated.  It has a row in quorum.suspended_table, and the trigger of a
- * read-only copy, which lets sessions with quorum.ddl = 'local' write.  schema/marked_tables/suspension.h
- * says how a suspension begins and ends.  Process: any with a database connection, inside a transaction.
+ * The rules that the comments cite are in schema/marked_tables/README.  The record has a row for each
+ * table that was suspended, under the ID that it had.  Rule 1 adds rows with negative IDs: one for
+ * each further pair of a table and a name, and one without a name for each referenced table.
+ *
+ * Process: any with a database connection, inside a transaction.
  */
 #ifndef QUORUM_SUSPENDED_TABLES_H
 #define QUORUM_SUSPENDED_TABLES_H
@@ -15,24 +17,29 @@
 
 #include "base/util/compat.h"
 
+/* Of the trigger of a read-only copy, which then lets an upgrade's session write. */
 #define SUSPENDED_TRIGGER_ARGUMENT "suspended"
 
-/*
- * A query for the suspended tables as they are now: those that have not been dropped, under any name, and
- * those that have taken the name of one.  A migration may replace a table with a new one.
- */
-#define SUSPENDED_RELIDS \
-	"SELECT c.oid FROM quorum.suspended_table AS s JOIN pg_class AS c ON c.oid = s.relation" \
-	" OR (c.relname = s.table_name AND c.relkind IN ('r', 'p')" \
-	"  AND c.relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = s.schema_name))" \
-	" WHERE c.oid NOT IN (SELECT relation FROM quorum.replicated_table)"
+/* Which of the local tables that the suspended ones reference are wanted too? */
+typedef enum ReferencedTables
+{
+	REFERENCED_NONE,
+	REFERENCED_NEW,				/* those that were created during the suspension */
+	REFERENCED_ALL
+} ReferencedTables;
 
+/* relation_is_suspended() is in replicated_tables.h, because each process caches its answer. */
 extern bool suspended_tables_exist(void);
-extern bool relation_is_suspended(Oid relid);
-extern bool suspended_table_has_id(uint64 table_id);	/* the one that it had while it was replicated */
+extern bool suspended_table_has_id(uint64 table_id);
 
-/* The result of SUSPENDED_RELIDS, in OID order. */
-extern List *suspended_tables_list(void);
+/* The lowest of their IDs, which identifies the suspension; 0 if nothing is suspended. */
+extern uint64 suspended_tables_first_id(void);
+
+/* The tables that exist, in OID order. */
+extern List *suspended_tables_list(ReferencedTables referenced);
+
+/* Can only a resumption share the table?  One that is merely referenced can also be marked by itself. */
+extern bool relation_awaits_resumption(Oid relid);
 
 /* Their names for quorum.problems; NULL if nothing is suspended. */
 extern char *suspended_tables_describe(void);
@@ -41,24 +48,33 @@ extern char *suspended_tables_describe(void);
 extern bool relation_is_frozen(Oid relid);
 pg_noreturn extern void report_suspended_table(Oid relid);
 
-/* The caller has locked the table.  The checksums are those of the cluster's rows and of this node's. */
-extern void suspended_table_add(Oid relid, uint64 table_id, const char *shared_sum, const char *own_sum);
+/* The caller has locked the table.  is_stale: this node may lack commits to it. */
+extern void suspended_table_add(Oid relid, uint64 table_id, bool is_stale);
 
-/* For a resync, which brings no rows for these tables: notes those whose rows were not the cluster's, or all. */
-extern void suspended_tables_note_stale(bool are_all_stale);
-
-/* An SQL condition: did the row with this alias exist at the suspension?  "false" for other tables. */
-extern char *suspended_table_had_row(Oid relid, const char *alias);
+/* Rule 1: updates the record and the triggers after DDL. */
+extern void suspended_tables_follow_catalog(void);
 
 /* These leave ordinary tables. */
 extern void suspended_table_release(Oid relid);
 extern void suspended_tables_release_all(void);
 
-/* The lowest of their IDs, which identifies the suspension; 0 if nothing is suspended. */
-extern uint64 suspended_tables_first_id(void);
+/* ---- what an upgrade has done ---- */
 
-/* Tells the apply worker, until the end of the transaction, that this node's upgrade is complete. */
-extern void upgrade_confirm(uint64 table_id, bool overwrite);
-extern bool upgrade_is_confirmed(bool with_overwrite);
+/* The trigger's work, before each statement that writes a frozen table.  Raises 25006 outside an upgrade. */
+extern void suspended_table_before_write(Oid relid);
+
+/* Rule 5: call before an upgrade may change the table's keys.  Only the first call reads the table. */
+extern void suspended_table_note_keys(Oid relid);
+
+/* An SQL condition: did the row with this alias exist at the suspension?  "false" for other tables. */
+extern char *suspended_table_had_row(Oid relid, const char *alias);
+
+/* Rule 2.  The first is set if this transaction has run a statement of an upgrade; freeze.c resets it. */
+extern bool transaction_is_upgrade;
+extern void suspended_tables_note_upgrade(void);
+
+/* These are both false if nothing is suspended, or if the extension is too old to have the record. */
+extern bool suspended_tables_are_upgraded(void);
+extern bool suspended_tables_await_upgrade(void);
 
 #endif							/* QUORUM_SUSPENDED_TABLES_H */

@@ -15,6 +15,7 @@ typedef struct ResyncState
 	volatile bool is_announced;
 	volatile bool asks_for_clone;
 	volatile bool is_pending;
+	uint64		late_table_id;
 	ResyncRequest request;
 	ResyncResult result;		/* of the latest request that has finished */
 } ResyncState;
@@ -65,6 +66,25 @@ bool
 resync_state_asks_for_clone(void)
 {
 	return shared->asks_for_clone;
+}
+
+void
+resync_state_note_late(uint64 table_id)
+{
+	SpinLockAcquire(&shared->mutex);
+	shared->late_table_id = table_id;
+	SpinLockRelease(&shared->mutex);
+}
+
+uint64
+resync_state_late_table(void)
+{
+	uint64		table_id;
+
+	SpinLockAcquire(&shared->mutex);
+	table_id = shared->late_table_id;
+	SpinLockRelease(&shared->mutex);
+	return table_id;
 }
 
 bool

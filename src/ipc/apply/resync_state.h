@@ -17,6 +17,7 @@ typedef struct ResyncRequest
 {
 	uint32		donor_id;		/* 0: any node that is fit */
 	bool		may_drop_local_objects;
+	bool		is_upgraded;	/* it comes from quorum.resume_tables() */
 } ResyncRequest;
 
 typedef struct ResyncResult
@@ -35,6 +36,10 @@ extern void resync_state_publish(const char *text, bool is_announced, bool asks_
 extern char *resync_state_text(void);	/* palloc'd; empty while apply is running */
 extern bool resync_state_is_announced(void);
 extern bool resync_state_asks_for_clone(void);
+
+/* The ID of a suspended table whose resumption this node has missed; 0 if none.  It is never cleared. */
+extern void resync_state_note_late(uint64 table_id);
+extern uint64 resync_state_late_table(void);
 
 /* ---- the session that calls quorum.resync() ---- */
 

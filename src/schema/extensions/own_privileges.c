@@ -26,9 +26,11 @@
 #include "base/util/internal_query.h"
 
 /* Earlier releases gave a function's successor a suffix, as in node_status_1_5(). */
+/* A signature lacks the optional arguments, so that a function can gain one. */
 #define WITH_OUR_FUNCTIONS \
 	"WITH f AS (SELECT oid, proname, proowner, proacl," \
-	"  regexp_replace(proname, '_[0-9]+_[0-9]+$', '') || '(' || proargtypes::text || ')' AS signature" \
+	"  regexp_replace(proname, '_[0-9]+_[0-9]+$', '') || '('" \
+	"  || array_to_string((proargtypes::oid[])[0:pronargs - pronargdefaults - 1], ' ') || ')' AS signature" \
 	"  FROM pg_proc WHERE pronamespace = 'quorum'::regnamespace)"
 
 /*

@@ -396,7 +396,7 @@ await_holders(const HeldTable *tables, int count)
 	for (int i = 0; i < count; i++)
 	{
 		Oid			relid = get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true));
-		bool		is_marked = relation_is_marked(relid);
+		bool		is_marked = relation_is_marked_or_suspended(relid);
 		List	   *relids = list_make1_oid(relid);
 		ListCell   *cell;
 

@@ -1,15 +1,12 @@
 /*
  * suspension.h
  *	  Suspends marked tables for an application's own upgrade, and decides when a node may share them again.
+ *	  The README has the rules.
  *
  * WRITESET_TABLE_SUSPEND ends the replication of one table, and freezes it on every node
- * (base/catalog/suspended_tables.h).  Its body is the checksum of the table's rows as a text, followed by
- * sequences_put_places().  The resumption is a marking with the option `resumes` (log/entries/marking.h).
- * Both are kept in the history of marked tables, so that a resync treats them as the log does.
- *
- * A node must not take the upgraded tables before its own upgrade has run.  That would then fail, or
- * convert the shared rows a second time.  Only the user knows when an upgrade is complete, and says so by calling
- * quorum.resume_tables().  That call counts for the nodes that it reaches.  Each other node needs its own.
+ * (base/catalog/suspended_tables.h).  Its body is a text, followed by sequences_put_places().  The text is
+ * empty; release 1.5 put a checksum there.  The resumption is a marking with the option `resumes`
+ * (log/entries/marking.h).  Both are kept in the history of marked tables, where a resync finds them.
  *
  * Process: client backends and apply workers.
  */
@@ -24,32 +21,44 @@
 /* The origin: suspends the table, which the caller has locked, and appends the operation. */
 extern void suspension_begin(StringInfo operation, Oid relid);
 
-/* The other nodes: applies the operation's body. */
-extern void suspension_apply(WriteSetReader *reader, uint64 table_id);
+/* The other nodes: applies the operation's body.  is_stale: earlier commits to the table may be missing here. */
+extern void suspension_apply(WriteSetReader *reader, uint64 table_id, bool is_stale);
+
+/* On every node, with the marking. */
+extern void suspension_end(const Marking *marking);
+
+/* ---- rule 2: is this node upgraded? ---- */
 
 /*
  * These return a sentence that tells why this node has not had the origin's upgrade, or NULL.  The first
- * compares the names of all tables.  The second finds what a marking would just replace in a locked copy with
- * the right columns and keys: old defaults, and rows that no migration has changed.
+ * concerns the whole node.  The second finds the old defaults that a marking would just replace, in a
+ * locked copy that has the right columns and keys.
  */
-extern char *suspension_other_tables(const Marking *marking);
-extern char *suspension_missed_change(Oid relid, const NewTable *table);
+extern char *suspension_why_behind(const Marking *marking);
+extern char *suspension_other_defaults(Oid relid, const NewTable *table);
 
-/*
- * On a node that the origin has not asked: raises an error unless the node is upgraded and a session is confirming
- * that, and then locks its tables.
- */
-#define SUSPENSION_AWAITS_CALL "If the upgrade is complete, call quorum.resume_tables() on this node."
-extern void suspension_require_upgrade(const Marking *marking);
-pg_noreturn extern void suspension_report_not_upgraded(const char *reason);
+/* ---- rule 3: late servers ---- */
+
+/* Raises the error at which apply waits for quorum.resume_tables().  The reason may be NULL. */
+pg_noreturn extern void suspension_report_late(const char *reason);
 
 /* The detail of that error; NULL for any other. */
 extern const char *suspension_stops_apply(const ErrorData *error);
 
+/* In a resync: locks the suspended tables, and raises an error unless they are defined like the resumed ones. */
+extern void suspension_require_definitions(const Marking *resumed);
+
+/* Makes the suspended tables outdated copies, which the resync fills in place (tables/definitions/name_conflicts.h). */
+extern void suspension_leave_copies(void);
+
+/* ---- rule 4: joins ---- */
+
+/* Any role may ask a member this. */
+#define SUSPENDED_IDS_QUERY "SELECT table_id FROM quorum.tables WHERE state = 'suspended'"
+
+pg_noreturn extern void suspension_refuse_join(void);
+
 /* A rejoin leaves the cluster first, and so forgets the suspension.  It could not wait for the upgrade. */
 pg_noreturn extern void suspension_refuse_rejoin(void);
-
-/* On every node, with the marking. */
-extern void suspension_end(const Marking *marking);
 
 #endif							/* QUORUM_SUSPENSION_H */

@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "catalog/pg_type.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 
 #include "base/catalog/local_objects.h"
@@ -48,12 +49,18 @@ catalog_difference_there(PeerConnection *peer, const char *facts_query, const ch
 }
 
 List *
-catalog_differences_of(const List *calls, const char *facts_query, Oid relid, const char *difference_query)
+catalog_differences_of(const List *calls, const char *facts_query, const List *relids, const char *difference_query)
 {
-	const char *facts = calls != NIL ? internal_query_value(facts_query, OID_PARAMETER(relid)) : NULL;
+	Datum	   *oids = palloc(list_length(relids) * sizeof(Datum));
+	Datum		array;
+	const char *facts;
 	List	   *differing = NIL;
 	ListCell   *cell;
 
+	foreach(cell, relids)
+		oids[foreach_current_index(cell)] = ObjectIdGetDatum(lfirst_oid(cell));
+	array = PointerGetDatum(construct_array(oids, list_length(relids), OIDOID, sizeof(Oid), true, TYPALIGN_INT));
+	facts = calls != NIL ? internal_query_value(facts_query, 1, (Oid[]) {OIDARRAYOID}, &array) : NULL;
 	if (facts == NULL)
 		return NIL;
 	held_peers_query(calls, peer_receive, difference_query, 1, &facts);

@@ -17,10 +17,10 @@
 extern char *catalog_difference_there(PeerConnection *peer, const char *facts_query, const char *difference_query);
 
 /*
- * The reverse, for several members at once: `facts_query` describes one table of this node, given as $1.
+ * The reverse, for several members at once: `facts_query` describes the tables of this node in the array $1.
  * Returns the calls (PeerCall) of those that differ.  The sentence is the only value of their answer.
  */
-extern List *catalog_differences_of(const List *calls, const char *facts_query, Oid relid,
+extern List *catalog_differences_of(const List *calls, const char *facts_query, const List *relids,
 									const char *difference_query);
 
 /*

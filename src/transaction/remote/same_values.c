@@ -214,9 +214,9 @@ different_key_collation_there(PeerConnection *peer)
 }
 
 List *
-different_key_collations_of(const List *calls, Oid relid)
+different_key_collations_of(const List *calls, const List *relids)
 {
-	return catalog_differences_of(calls, KEY_COLLATIONS("= $1"), relid, difference_query);
+	return catalog_differences_of(calls, KEY_COLLATIONS("= ANY ($1)"), relids, difference_query);
 }
 
 char *

@@ -22,11 +22,11 @@ extern void check_same_values(PeerConnection *peer, const char *joiner, bool pee
  * For keys with a nondeterministic collation, equality and hashing depend on the collation's
  * version.  These functions return the first collation that differs between the two nodes or is
  * missing on one, as a sentence for DETAIL, or NULL.  The first checks all tables that `peer`
- * replicates, and the second one local table.  The first is for a joining node, which will receive
+ * replicates, and the second some local ones.  The first is for a joining node, which will receive
  * the collations in replicated schemas: for those it compares only the version of ICU.
  */
 extern char *different_key_collation_there(PeerConnection *peer);
-extern List *different_key_collations_of(const List *calls, Oid relid);	/* see catalog_differences_of() */
+extern List *different_key_collations_of(const List *calls, const List *relids);	/* see catalog_differences_of() */
 
 /* The two halves of the last function, for a description that is sent through the log. */
 extern char *key_collations_of(Oid relid);

@@ -49,6 +49,27 @@ $n1->refuses('only an owner suspends', "SET ROLE stranger; $suspend", '42501', q
 $n1->sql("BEGIN; $suspend; ROLLBACK; BEGIN; SAVEPOINT s; SELECT quorum.unreplicate('team'); ROLLBACK TO s; COMMIT");
 $cluster->all_show($states, $active, 'a rollback leaves the tables marked');
 
+# ---- only one application's tables
+$n1->refuses('a list names marked tables', q{SELECT quorum.suspend_tables('{site}')}, '55000', qr/"site" is not a marked/);
+$n1->refuses('and no null', q{SELECT quorum.suspend_tables('{NULL}')}, '22004', qr/null/);
+$n1->refuses('a foreign key has both its tables', q{SELECT quorum.suspend_tables('{team}')}, '2BP01', qr/one side/);
+$n2->sql(q{SELECT quorum.suspend_tables('{tag}'); SELECT quorum.suspend_tables('{tag}')});
+is($n3->sqlstate('DELETE FROM tag'), '25006', 'a table of the list is frozen');
+is($n3->sqlstate('UPDATE team SET price = price'), '', 'the others take writes');
+$n1->refuses('there is one suspension at a time', $suspend, '55006', qr/suspended already.*public\.tag/s);
+
+# ---- a backup delays the resumption, but no reader
+my $backup = WaitingSession->new($n3);
+$backup->run('BEGIN; TABLE tag');
+my $waiting = WaitingSession->new($n1);
+$waiting->send($resume);
+QuorumCluster::wait_until('the resumption to wait', sub { $n3->sql('SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 });
+is($_->sqlstate('SET lock_timeout = 100; TABLE tag'), '', 'reads go on on ' . $_->name) foreach $cluster->nodes;
+$backup->run('COMMIT');
+is($waiting->outcome, '00000', 'the resumption succeeds');
+$cluster->wait_applied;
+$cluster->all_show($states, $active, 'the resumption follows the backup');
+
 # ---- while they are suspended
 $n3->sql(q{SELECT nextval('team_id_seq') FROM generate_series(1, 200)});
 $n2->sql("$suspend; $suspend");
@@ -63,17 +84,20 @@ $cluster->all_show($states, $active =~ s/active/suspended/gr, 'quorum.tables sho
 $cluster->all_show('SELECT sum(price) FROM team', 15, 'reads go on');
 is($n1->sqlstate('INSERT INTO invoice SELECT min(id) FROM team'), '', 'and so does local work');
 
+# ---- an upgrade of rows only
+my $cents = 'UPDATE team SET price = price * 100';
+upgrade($cents, $n1, $n2);
+$n1->refuses("$_ does not skip a node's upgrade", $_, '55000', qr/node "n3" is not upgraded yet.*No session/s) foreach $resume, $overwrite;
+upgrade($cents, $n3);
+upgrade('UPDATE team SET price = -price', $n1);
+$n1->refuses('a write on one node does not make the others look behind', $resume, '55000', qr/rows of table "team" differ/);
+upgrade('UPDATE team SET price = -price', $n1);
+
 # The leftover of an interrupted REINDEX CONCURRENTLY must not become a unique index of one node.
 $n2->sql(qq{$local CREATE UNIQUE INDEX team_pkey_ccnew ON team (id);
 	UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'team_pkey_ccnew'::regclass});
 $n2->sql('REINDEX TABLE team');
 is($n2->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 'team'::regclass AND indisvalid}), 1, 'REINDEX leaves a leftover invalid');
-
-# ---- an upgrade of rows only
-my $cents = 'UPDATE team SET price = price * 100';
-upgrade($cents, $n1, $n2);
-$n1->refuses("$_ does not skip a node's upgrade", $_, '55000', qr/node "n3" is not upgraded yet.*"team"/s) foreach $resume, $overwrite;
-upgrade($cents, $n3);
 
 # ---- and of a default only
 my $default = 'ALTER TABLE team ALTER price SET DEFAULT 7';
@@ -89,6 +113,23 @@ $n1->refuses('a node with the old names is behind', $resume, '55000', qr/node "n
 $n2->refuses('also if it is the caller', $resume, '55000', qr/node "n1" is not upgraded yet, or not like this node/);
 upgrade($names, $n2);
 
+# ---- the freeze follows the upgrade
+sub is_frozen
+{
+	my ($table, $name) = @_;
+	return is($n2->sqlstate("DELETE FROM $table WHERE false"), '25006', $name);
+}
+
+is_frozen('tag', 'a table that has taken the name of a suspended one is frozen');
+upgrade($_, $cluster->nodes) foreach 'ALTER TABLE tag RENAME TO label', 'DROP TABLE label';
+$_->sql('CREATE TABLE label (name text PRIMARY KEY)') foreach $cluster->nodes;
+is_frozen('label', 'also that of a later name, and in any session');
+upgrade('ALTER TABLE label RENAME TO tag', $cluster->nodes);
+upgrade('ALTER TABLE tag DISABLE TRIGGER ALL', $n2);
+is_frozen('tag', 'whatever becomes of its triggers');
+upgrade('ALTER TABLE tag ENABLE TRIGGER ALL', $n2);
+is($n2->sqlstate('SET session_replication_role = replica; DELETE FROM tag'), '25006', 'or of their mode');
+
 # ---- new tables, new rows and random values
 upgrade(<<'SQL', $cluster->nodes);
 CREATE TABLE country (code text PRIMARY KEY); CREATE TABLE region (id serial PRIMARY KEY, country text REFERENCES country);
@@ -101,7 +142,9 @@ $cluster->all_show($newest, $n1->sql($newest), 'a new row has the same key on al
 cmp_ok($n1->sql($newest), '>', 800, 'beyond all values that were drawn');
 $n1->refuses('different rows are named', $resume, '55000', qr/rows of table "team" differ on node "n2".*overwrite => true/s);
 $n1->refuses('an older local table is not overwritten', $overwrite, '0A000', qr/references table "site"/);
+is_frozen($_, "$_ is frozen once it is referenced") foreach qw(site region country);
 upgrade('ALTER TABLE person DROP site', $cluster->nodes);
+is($n2->sqlstate('DELETE FROM site'), '', 'and only as long');
 $n1->refuses('a new row may be another one on each node', $overwrite, '55000', qr/invoice references 1 row of public\.team/);
 upgrade('UPDATE team SET token = NULL WHERE price = 0', $cluster->nodes);
 my $tokens = q{SELECT sum(price), string_agg(token::text, ' ' ORDER BY id) FROM team};
@@ -116,9 +159,17 @@ $cluster->all_show($states, 'country active, person active, region active, tag a
 $cluster->all_show($tokens, $n1->sql($tokens), 'overwrite settles the random values of old rows');
 my $aside = $n2->sql(q{SELECT 'set_aside_' || 'team'::regclass::oid});
 is($n2->sql("SET search_path = $aside; $tokens"), $tokens_of_n2, 'after setting them aside');
-$cluster->all_show('SELECT count(*) FROM quorum.suspended_key', 0, 'nothing is left of the suspension');
+$cluster->all_show('SELECT count(*) FROM quorum.suspended_key FULL JOIN quorum.suspended_table USING (relation)', 0,
+	'nothing is left of the suspension');
 $_->sql('INSERT INTO team (price) VALUES (1)') foreach $cluster->nodes;
 $cluster->all_show('SELECT count(*), sum(price) FROM team', '7|1503', 'all nodes write again');
+
+# ---- an upgrade is aborted
+$n1->sql($suspend);
+upgrade('ALTER TABLE team ADD note text; UPDATE team SET price = 0', $n1);
+upgrade('ALTER TABLE team DROP note', $n1);
+$n2->sql($overwrite);
+$cluster->all_show('SELECT sum(price) FROM team', 1503, 'a server that was not upgraded brings the old rows back');
 
 # ---- unmarking
 $n1->sql(q{BEGIN; SELECT quorum.unreplicate('team'); SELECT quorum.unreplicate('person'); COMMIT});

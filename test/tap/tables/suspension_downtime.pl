@@ -26,16 +26,15 @@ sub problem_of_n3
 
 sub n3_waits
 {
-	my ($reason, $name) = @_;
-	QuorumCluster::wait_until("n3 to report $reason", sub { problem_of_n3('not_upgraded') =~ $reason });
-	is($n3->sql($state), 'suspended', $name);
-	return;
+	my ($name) = @_;
+	QuorumCluster::wait_until('n3 to ask for its upgrade', sub { problem_of_n3('not_upgraded') ne '' });
+	return is($n3->sql($state), 'suspended', $name);
 }
 
 sub n3_continues
 {
-	my ($sum, $name, $call) = @_;
-	is($n3->sqlstate($call // $resume), '', 'a call on the late node ends its wait');
+	my ($sum, $name) = @_;
+	is($n3->query($resume, timeout => 120)->{sqlstate}, '', 'a call on the late node ends its wait');
 	is($n3->sql($state), 'active', 'and returns when its tables are shared');
 	QuorumCluster::wait_until('the problem to end', sub { problem_of_n3('not_upgraded') eq '' });
 	$cluster->wait_applied;
@@ -44,11 +43,15 @@ sub n3_continues
 	return;
 }
 
+sub lose_n3
+{
+	$n3->kill9(all => 1);
+	return $cluster->wait_for_leader(not => $n3);
+}
+
 sub upgrade_without_n3
 {
 	my ($sql, $call) = @_;
-	$n3->kill9(all => 1);
-	$cluster->wait_for_leader(not => $n3);
 	$n1->sql('UPDATE plan SET price = price + 1; SELECT quorum.suspend_tables()');
 	$cluster->wait_applied;
 	$_->sql("$local $sql") foreach $n1, $n2;
@@ -90,14 +93,14 @@ $cluster->wait_applied;
 
 # ---- from the log
 my $cents = 'UPDATE plan SET price = price * 100';
+lose_n3();
 upgrade_without_n3($cents, $overwrite);
 $n3->start;
-n3_waits(qr/rows have changed/, 'overwrite does not skip a migration of rows');
+n3_waits('overwrite does not skip a migration of rows');
 $n1->sql('UPDATE plan SET price = price');
 is($n3->sqlstate($_), '25006', "$_ does not use rows that may have changed since the resumption")
   foreach $prices, 'COPY plan TO STDOUT', 'INSERT INTO invoice VALUES (1)';
 is($n3->sql("SET quorum.read_consistency = 'local'; $prices"), 5, 'unless the session allows that');
-$n3->refuses('a call before the upgrade fails', $resume, '55000', qr/not upgraded yet.*rows have changed/s);
 $n3->sql('CREATE ROLE stranger; GRANT EXECUTE ON FUNCTION quorum.resume_tables TO stranger');
 $n3->refuses('only an owner ends the wait', "SET ROLE stranger; $resume", '42501', qr/must be owner/);
 $n3->sql("$local $cents");
@@ -105,41 +108,49 @@ n3_continues(500, 'it has run once');
 
 my $add = q{CREATE TYPE tier AS ENUM ('free'); ALTER TABLE plan ADD tier tier, ADD token uuid UNIQUE DEFAULT gen_random_uuid()};
 my $double = 'UPDATE plan SET price = price * 2';
-upgrade_without_n3("$add; $double", $overwrite);
+lose_n3();
+upgrade_without_n3($add, $overwrite);
+upgrade_without_n3('ALTER TABLE plan ADD note text', $resume);
+upgrade_without_n3($double, $resume);
 $n3->start;
-n3_waits(qr/tier/, 'a node waits for a missing type');
+n3_waits('a node that has missed three upgrades waits');
+$n3->refuses('a call before the upgrade fails', $resume, '55000', qr/not upgraded yet.*tier/s);
 $n3->sql("$local $add");
-QuorumCluster::wait_until('n3 to find the new columns', sub { problem_of_n3('not_upgraded') =~ /resume_tables|^$/ });
-is($n3->sql($state), 'suspended', 'it also waits between two migrations that have their own connections');
+$n3->refuses('also after the first of them', $resume, '55000', qr/not upgraded yet.*note/s);
+$n3->sql("$local ALTER TABLE plan ADD note text");
 $n3->sql("$local $double");
-n3_continues(1002, 'so the last migration has stayed local');
+n3_continues(1006, 'the early calls have left nothing, so the last migration has stayed local');
 
-upgrade_without_n3('UPDATE plan SET price = price - 1', $resume);
+lose_n3();
+upgrade_without_n3('UPDATE plan SET price = price - 5', $resume);
+$n1->sql('SELECT quorum.suspend_tables()');
 $n3->start;
-n3_waits(qr/rows have changed/, 'without overwrite a node waits too');
+n3_waits('without overwrite a node waits too');
 $n3->sql("$local UPDATE plan SET price = 7");
-$n3->refuses('other rows are not replaced unasked', $resume, '55000', qr/rows differ.*overwrite/s);
-n3_continues(1002, "overwrite on the late node takes the cluster's rows", $overwrite);
+$n3->refuses('it does not return during the next suspension', $resume, '55000', qr/suspended tables again/);
+$n1->sql($resume);
+$cluster->wait_applied($n1, $n2);
+n3_continues(1002, "it takes the cluster's rows");
 my $aside = $n3->sql(q{SELECT oid::regclass FROM pg_class
 	WHERE relnamespace = ('set_aside_' || 'plan'::regclass::oid)::regnamespace ORDER BY pg_class.oid DESC LIMIT 1});
 is($n3->sql("SELECT DISTINCT price FROM $aside"), 7, 'and sets its own aside');
 
 # ---- by a resync
 my $rename = 'ALTER TABLE plan RENAME token TO secret; UPDATE plan SET price = price * 10';
+lose_n3();
 compact_log(upgrade_without_n3($rename, $resume));
 my $log_start = -s $n3->logfile;
 $n3->start;
-n3_waits(qr/secret/, 'a resync waits too');
+n3_waits('a resync waits too');
 $n3->sql("$local $rename");
 n3_continues(10_030, 'and then brings the rows that the node has missed');
-like(slurp_file($n3->logfile, $log_start), qr/copying the replicated tables/, 'the log was gone');
+like(slurp_file($n3->logfile, $log_start), qr/The log is held from index/, 'the log was gone');
 
 # ---- a resync during the suspension
 sub resync_n3_after
 {
 	my (@statements) = @_;
-	$n3->kill9(all => 1);
-	$cluster->wait_for_leader(not => $n3);
+	lose_n3();
 	$n1->sql($_) foreach @statements;
 	compact_log($cluster->wait_applied);
 	$n3->start;
@@ -158,12 +169,9 @@ $_->sql("$local $double") foreach $cluster->nodes;
 $n1->sql($overwrite);
 $cluster->all_show($prices, 2, 'the resumption brings the missing commit');
 
-$n1->sql('SELECT quorum.suspend_tables()');
-$cluster->wait_applied;
-resync_n3_after($resume, 'UPDATE plan SET price = 3', 'SELECT quorum.suspend_tables()');
-$n3->refuses('rows from an earlier suspension are stale too', $prices, '25006', qr/stale/);
+resync_n3_after('UPDATE plan SET price = 3', 'SELECT quorum.suspend_tables()');
 $n3->sql("$local CREATE TABLE next AS TABLE plan; ALTER TABLE plan RENAME TO old; ALTER TABLE next RENAME TO plan");
-$n3->refuses('also in a table that has taken the name', $prices, '25006', qr/stale/);
+$n3->refuses('a table that has taken the name is stale too', $prices, '25006', qr/stale/);
 $n3->sql("$local DROP TABLE plan; ALTER TABLE old RENAME TO plan");
 $_->sql("$local UPDATE plan SET price = price + 1") foreach $cluster->nodes;
 $n1->sql($overwrite);
@@ -171,9 +179,9 @@ $cluster->all_show($prices, 4, 'until the resumption');
 
 # ---- rejoining and leaving
 my $arguments = sprintf(q{'n3', '%s', via => '%s'}, $n3->peer_conninfo, $n1->peer_conninfo(user => 'quorum_operator'));
+my $join = "SELECT quorum.join_cluster($arguments, overwrite => true)";
 my $rejoin = "CALL quorum.rejoin_cluster($arguments)";
-$n3->kill9(all => 1);
-$cluster->wait_for_leader(not => $n3);
+lose_n3();
 $n1->sql(q{SELECT quorum.remove_node('n3')});
 $n1->sql('SELECT quorum.suspend_tables()');
 $cluster->wait_applied;
@@ -182,13 +190,13 @@ $n1->sql($resume);
 $n3->start;
 $n3->refuses('a rejoin does not skip an upgrade that the node has missed', $rejoin, '55000', qr/suspended.*leave_cluster/s);
 $n3->sql('SELECT quorum.leave_cluster(force => true)');
-$n3->sql("$local $double");
-$n3->sql("SELECT quorum.join_cluster($arguments, overwrite => true)", timeout => 120);
+$n3->refuses('nor does a join', $join, '55000', qr/latest upgrade of table public\.plan.*resume_tables/s);
+$n3->sql("$local $double; $resume");
+$n3->sql($join, timeout => 120);
 $cluster->all_show($prices, 8, 'it joins after its upgrade');
 
 $n3->sql('CREATE VIEW secrets AS SELECT secret FROM plan');
-$n3->kill9(all => 1);
-$cluster->wait_for_leader(not => $n3);
+lose_n3();
 $n1->sql(q{SELECT quorum.remove_node('n3')});
 $n1->sql('ALTER TABLE plan DROP secret');
 $n3->start;
@@ -202,9 +210,11 @@ $n3->sql(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ^@ 'C
 $session->finish;
 $n3->refuses('a suspension during the rejoin counts too', $rejoin, '55000', qr/suspended.*leave_cluster/s);
 $n3->sql('SELECT quorum.leave_cluster(force => true)');
-$n3->sql('ALTER TABLE plan DROP secret CASCADE');
+$n3->sql("ALTER TABLE plan DROP secret CASCADE; $resume");
 $n1->sql(q{SELECT quorum.remove_node('n3')});
-$n3->sql("SELECT quorum.join_cluster($arguments, overwrite => true)", timeout => 120);
+$n3->sql($join, timeout => 120);
+$n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
+ok($n3->query($join, timeout => 120)->{ok}, 'a server that has missed no upgrade returns unasked');
 
 $n1->sql('SELECT quorum.suspend_tables()');
 $cluster->wait_applied;
@@ -212,6 +222,8 @@ $n3->refuses('a rejoin does not end a suspension', $rejoin, '55000', qr/suspende
 is($n3->sqlstate('UPDATE plan SET price = 0'), '25006', 'the refusal changes nothing');
 $n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
 is($n3->sqlstate('UPDATE plan SET price = 0'), '', 'a server that leaves has ordinary tables');
+$n3->refuses('no server joins during a suspension', $join, '55000', qr/cluster has suspended tables/);
 $n1->sql($resume);
+$n3->refuses('an earlier confirmation does not count again', $join, '55000', qr/latest upgrade/);
 
 done_testing();

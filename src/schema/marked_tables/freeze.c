@@ -1,0 +1,83 @@
+/*
+ * freeze.c
+ *	  Keeps the record of a suspension in step with what clients commit; see the header.
+ *
+ * Only the catalogs at COMMIT count.  So it does not matter which statements have moved a name or
+ * removed a trigger, or which were rolled back.
+ *
+ * Locks: those of base/catalog/suspended_tables.c.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "tcop/utility.h"
+
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
+#include "base/node/config.h"
+#include "base/util/compat.h"
+#include "base/util/run_sql.h"
+#include "schema/marked_tables/freeze.h"
+#include "transaction/capture/checks/catalog_rows.h"
+
+static bool has_run_ddl = false;	/* this transaction */
+
+/* Other commands may change the primary key, or switch off the trigger that notes the keys. */
+static bool
+only_adds_columns(const AlterTableStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, statement->cmds)
+		if (lfirst_node(AlterTableCmd, cell)->subtype != AT_AddColumn)
+			return false;
+	return true;
+}
+
+void
+freeze_utility(UtilityCall *call)
+{
+	Node	   *statement = call->statement->utilityStmt;
+	bool		is_ddl = MyBackendType == B_BACKEND && IsTransactionState() && !sql_is_running() &&
+		GetCommandLogLevel(statement) == LOGSTMT_DDL;
+
+	/* Rule 5.  The statement has not locked the table yet, so readers go on meanwhile. */
+	if (is_ddl && quorum_ddl == DDL_LOCAL && !XactReadOnly && IsA(statement, AlterTableStmt) &&
+		!only_adds_columns((AlterTableStmt *) statement))
+	{
+		Oid			relid = RangeVarGetRelid(((AlterTableStmt *) statement)->relation, NoLock, true);
+
+		if (relation_is_suspended(relid) && owns_table(GetUserId(), relid))
+			suspended_table_note_keys(relid);
+	}
+	utility_goes_on(call);
+	has_run_ddl |= is_ddl;
+	transaction_is_upgrade |= is_ddl && quorum_ddl == DDL_LOCAL;
+}
+
+static void
+update_record(bool is_upgrade)
+{
+	CatalogBracket bracket;
+
+	if (is_upgrade)
+		suspended_tables_note_upgrade();	/* rule 2 */
+	if (!has_run_ddl)
+		return;
+	catalog_bracket_open(&bracket); /* the triggers are this node's own */
+	suspended_tables_follow_catalog();	/* rule 1 */
+	catalog_bracket_close(&bracket);
+}
+
+pg_attribute_hot void
+freeze_xact(XactEvent event)
+{
+	/* A migration may have written only local tables, such as its own history. */
+	bool		is_upgrade = transaction_is_upgrade || (quorum_ddl == DDL_LOCAL && MyBackendType == B_BACKEND);
+
+	if ((has_run_ddl || is_upgrade) && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
+		TransactionIdIsValid(GetTopTransactionIdIfAny()) && !XactReadOnly && any_relation_is_suspended())
+		update_record(is_upgrade);
+	has_run_ddl = transaction_is_upgrade = false;
+}
