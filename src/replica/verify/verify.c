@@ -16,12 +16,14 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 
 #include "base/catalog/table_health.h"
+#include "base/util/compat.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
@@ -383,6 +385,22 @@ verify_large_objects(ReturnSetInfo *result, Deadline deadline)
 	}
 }
 
+/* An application's role may be granted the function, and must not learn of tables that it cannot read. */
+static void
+check_caller_may_verify(Oid relid)
+{
+	Oid			admin = get_role_oid("quorum_admin", true);
+
+	/* verify_table() reports a table that does not exist. */
+	if (get_rel_name(relid) == NULL || (OidIsValid(admin) && has_privs_of_role(GetUserId(), admin)) ||
+		owns_table(GetUserId(), relid) || pg_class_aclcheck(relid, GetUserId(), ACL_SELECT) == ACLCHECK_OK)
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("permission denied to verify table \"%s\"", get_rel_name(relid)),
+			 errdetail("Only roles that may read the table, and members of quorum_admin, can verify it.")));
+}
+
 Datum
 quorum_verify(PG_FUNCTION_ARGS)
 {
@@ -399,6 +417,7 @@ quorum_verify(PG_FUNCTION_ARGS)
 	char	   *other_orders;
 
 	require_membership(&identity);
+	check_caller_may_verify(PG_GETARG_OID(0));
 	InitMaterializedSRF(fcinfo, 0);
 	deadline = deadline_after(PG_GETARG_DATUM(1));
 	if (PG_GETARG_OID(0) == LargeObjectRelationId)
