@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Iterable, Optional
 
-from ..base import address, files
+from ..base import address, files, passwords
 from ..base.address import Address
 from ..base.db import Connection, Conninfo
 from ..base.errors import Refused, Unreachable, UsageError
@@ -63,35 +63,16 @@ def ask_for_password(role: str) -> Optional[str]:
     return getpass.getpass(f"Password for role {role}: ") or None if sys.stdin.isatty() else None
 
 
-def _lines(passfile: Path) -> list[str]:
-    """Not splitlines(), which also splits at characters that a password may contain."""
-    return re.findall(r"[^\r\n]+", files.read(passfile))
-
-
-def _fields(line: str) -> list[str]:
-    return [re.sub(r"\\(.)", r"\1", field) for field in re.findall(r"((?:\\.|[^:\\])*):", line + ":")]
-
-
-def stored_password(passfile: Path, role: str, database: str, node: Address) -> Optional[str]:
-    """What libpq would find: the first line that matches."""
-    wanted = (node.host, str(node.port), database, role)
-    for line in _lines(passfile):
-        fields = _fields(line)
-        if len(fields) >= 5 and all(field in ("*", value) for field, value in zip(fields, wanted)):
-            return fields[4]
-    return None
-
-
 def stored_addresses(passfile: Path, role: str) -> list[Address]:
     """The nodes for which the file has a line of their own."""
-    return [Address(fields[0], int(fields[1])) for fields in map(_fields, _lines(passfile))
+    return [Address(fields[0], int(fields[1])) for fields in map(passwords.fields, passwords.lines(passfile))
             if len(fields) >= 5 and fields[0] != "*" and fields[1].isdecimal() and fields[3] == role]
 
 
 def store_password(server: Server, login: Login, nodes: Iterable[Address], report: Report) -> None:
     """Each line names its host: a password for "*" is sent to any server that asks for it."""
     missing = [node for node in dict.fromkeys(nodes) if not node.is_network and any(
-        stored_password(server.passfile, login.role, database, node) != login.password
+        passwords.in_file(server.passfile, login.role, database, node) != login.password
         for database in ("*" if login.all_databases else login.database, "replication"))]
     if login.password is None or not missing:
         return
@@ -99,15 +80,16 @@ def store_password(server: Server, login: Login, nodes: Iterable[Address], repor
         entries = [[node.host, str(node.port), "*", login.role] for node in missing]
         new = [":".join(re.sub(r"([:\\])", r"\\\1", field) for field in [*entry, login.password])
                for entry in entries]
-        old = [line for line in _lines(server.passfile) if _fields(line)[:4] not in entries]
+        old = [line for line in passwords.lines(server.passfile) if passwords.fields(line)[:4] not in entries]
         files.write(server.passfile, "\n".join(new + old) + "\n", mode=0o600)
 
 
 def forget_password(server: Server, role: str, nodes: Iterable[Address], report: Report) -> None:
     """Other lines of the role, also those with a wildcard, may serve another cluster."""
     ours = [[node.host, str(node.port)] for node in nodes]
-    lines = _lines(server.passfile)
-    kept = [line for line in lines if _fields(line)[3:4] != [role] or _fields(line)[:2] not in ours]
+    lines = passwords.lines(server.passfile)
+    kept = [line for line in lines
+            if passwords.fields(line)[3:4] != [role] or passwords.fields(line)[:2] not in ours]
     if kept != lines and report.step(f'remove the password of {role} from "{server.passfile}"'):
         files.write(server.passfile, "\n".join(kept) + "\n", mode=0o600)
 
@@ -211,8 +193,8 @@ def reload(local: Connection) -> None:
 def check_login(server: Server, conninfo: Conninfo) -> None:
     """As the other nodes will log in.  A reload takes a moment, so a failure is retried."""
     try:
-        cluster.retry(lambda: Connection({"hostaddr": "", "passfile": str(server.passfile), **conninfo},
-                                         "this server as the peer role").close(), seconds=3)
+        login = passwords.for_member({"hostaddr": "", "passfile": str(server.passfile), **conninfo})
+        cluster.retry(lambda: Connection(login, "this server as the peer role").close(), seconds=3)
     except Unreachable as failure:
         raise Refused(str(failure), "Check --host, the password, the certificate, and whether an "
                       "earlier line of pg_hba.conf matches.") from None

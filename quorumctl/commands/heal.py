@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Optional
 
 from ..auth import access
-from ..base import account, db, files
+from ..base import account, db, files, passwords
 from ..base.db import Connection, Row
 from ..base.errors import Exit, Failure, Refused
 from ..base.report import Report
@@ -310,7 +310,8 @@ class Heal:
     # ---- the cluster ----
 
     def _reach(self, conninfo: str, label: str) -> Connection:
-        return Connection({"hostaddr": "", "port": "5432", **db.parse_conninfo(conninfo), **self.credentials}, label)
+        login = {"hostaddr": "", "port": "5432", **db.parse_conninfo(conninfo), **self.credentials}
+        return Connection(passwords.for_member(login), label)
 
     def _members(self, conninfos: list[str], cluster_id: Optional[int]) -> list[Row]:
         """As the leader knows them.  This node's own list may be months old."""

@@ -9,7 +9,7 @@ from typing import Optional
 
 from ..auth import access
 from ..auth.access import Login
-from ..base import account, address, db, files, loopback
+from ..base import account, address, db, files, loopback, passwords
 from ..base.address import Address
 from ..base.db import Connection, Conninfo
 from ..base.errors import Exit, Failure, Refused, RestartNeeded, UsageError
@@ -122,7 +122,7 @@ def _admit_members(server: Server, local: Connection, login: Login, report: Repo
         if member["reachable"] and member["role"] != "witness" and not report.dry_run:
             conninfo = {"hostaddr": "", **cluster.conninfo_of(member), "dbname": "template1",
                         "passfile": str(server.passfile)}
-            connect = functools.partial(Connection, conninfo, f'node "{member["node_name"]}"')
+            connect = functools.partial(Connection, passwords.for_member(conninfo), f'node "{member["node_name"]}"')
             cluster.retry(connect).close()
 
 
@@ -143,7 +143,7 @@ def _adopt_instance(server: Server, local: Connection, login: Login, report: Rep
 def _password(server: Server, local: Connection, node: Address, given: Optional[str],
               role: str, path: Optional[Path], report: Report) -> Optional[str]:
     """An existing role keeps its password, so no other may reach the server's password file."""
-    password = given or access.stored_password(server.passfile, role, local.database, node)
+    password = given or passwords.of_node(server.passfile, role, local.database, node)
     missing_file = path if given is None else None
     hint = "Put it into the file of --password-file, or change it with ALTER ROLE."
     if not access.role_exists(local, role):
@@ -277,7 +277,7 @@ def allow(arguments: argparse.Namespace, report: Report) -> Exit:
     member = own.member(own.entry_name)
     node, conninfo = cluster.address_of(member), cluster.conninfo_of(member)
     login = Login(conninfo["user"], local.database,
-                  access.stored_password(server.passfile, conninfo["user"], local.database, node),
+                  passwords.of_node(server.passfile, conninfo["user"], local.database, node),
                   access.needs_tls(conninfo), cluster.replicates_instance(local))
     peers = [peer.with_default_port(node.port or 5432) for peer in peers]
     access.store_password(server, login, peers, report)

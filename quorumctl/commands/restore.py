@@ -20,7 +20,7 @@ from typing import Optional
 
 from ..auth import access
 from ..auth.access import Login
-from ..base import account, address, db, files, loopback
+from ..base import account, address, db, files, loopback, passwords
 from ..base.db import Connection, Row
 from ..base.errors import Exit, Failure, Refused, UsageError
 from ..base.report import Report
@@ -260,7 +260,7 @@ class Restore:
     def _check_password_is_new(self, local: Connection, password: str, nodes: list[address.Address]) -> None:
         """A password from after the backup may still be in this machine's password file."""
         for role, in local.run(PEER_ROLES):
-            known = [access.stored_password(self.server.passfile, name, self.database, peer)
+            known = [passwords.in_file(self.server.passfile, name, self.database, peer)
                      for peer in access.expected_peers(local, role) if peer not in nodes
                      for name in (role, access.other_role(role))]
             if access.has_password(local, role, password) or password in known:

@@ -16,7 +16,7 @@ from typing import Callable, Optional
 
 from ..auth import access
 from ..auth.access import Login
-from ..base import db
+from ..base import db, passwords
 from ..base.db import Connection, Row
 from ..base.errors import Exit, Failure, Refused
 from ..base.report import Report
@@ -112,7 +112,7 @@ class Rotation:
                 conninfo = {"hostaddr": "", "port": "5432", "passfile": str(self.server.passfile),
                             **_conninfo(member, role)}
                 try:
-                    with Connection(conninfo, f'node "{member["node_name"]}"') as node:
+                    with Connection(passwords.for_member(conninfo), f'node "{member["node_name"]}"') as node:
                         objection = check(node)
                 except Refused:
                     raise

@@ -31,7 +31,7 @@ from typing import Callable, Optional
 
 from ..auth import access
 from ..auth.access import Login
-from ..base import account, address, db, files
+from ..base import account, address, db, files, passwords
 from ..base.errors import Exit, Failure, Refused, Unreachable, UsageError
 from ..base.report import Report
 from ..data import new_data, old_data, staging
@@ -172,12 +172,12 @@ class Run:
     def _store_password(self, role: str) -> None:
         """A member keeps its own password, which rotate-password may have changed."""
         server, database = self.server, self.arguments.dbname
-        nodes, passwords = [*self.peers, *self.allowed], {role: self.password}
+        nodes, by_role = [*self.peers, *self.allowed], {role: self.password}
         if self._is_member():
             stored = {each: password for each in (role, access.other_role(role)) if (
-                password := access.stored_password(server.passfile, each, database, self.node))}
-            passwords = stored or dict.fromkeys((role, access.other_role(role)), self.password)
-        for each, password in passwords.items():
+                password := passwords.in_file(server.passfile, each, database, self.node))}
+            by_role = stored or dict.fromkeys((role, access.other_role(role)), self.password)
+        for each, password in by_role.items():
             access.store_password(server, Login(each, database, password, False, True), nodes,
                                   self.report)
 

@@ -9,7 +9,7 @@ from typing import Optional
 
 from ..auth import access, certificates
 from ..auth.access import Login
-from ..base import db
+from ..base import db, passwords
 from ..base.address import Address
 from ..base.db import Connection, Row
 from ..base.errors import Refused, Unreachable, UsageError
@@ -79,8 +79,7 @@ class JoinState:
         if "user" not in db.parse_conninfo(self.arguments.via):
             roles.append(access.other_role(via["user"]))
         entry = clusters.address_of({"conninfo": db.format_conninfo(via)})
-        known = {role: password or access.stored_password(self.server.passfile, role,
-                                                          via.get("dbname", ""), entry)
+        known = {role: password or passwords.of_node(self.server.passfile, role, via.get("dbname", ""), entry)
                  for role in roles}
 
         # The user is asked at most once, and only after the known passwords have failed.

@@ -6,7 +6,7 @@ import re
 import time
 from typing import Callable, Optional, TypeVar
 
-from ..base import db
+from ..base import db, passwords
 from ..base.address import Address
 from ..base.db import Connection, Conninfo, Row
 from ..base.errors import Failure, Refused, Unreachable, UsageError
@@ -176,7 +176,7 @@ class Cluster:
         if self._credentials.get("user", conninfo.get("user")) != conninfo.get("user"):
             for option in ("sslcert", "sslkey", "passfile"):  # these are the peer role's
                 conninfo.pop(option, None)
-        return Connection({**conninfo, **self._credentials}, f'node "{member["node_name"]}"')
+        return Connection(passwords.for_member({**conninfo, **self._credentials}), f'node "{member["node_name"]}"')
 
     def on_leader(self, action: Callable[[Connection], T]) -> T:
         """Runs an idempotent action on the leader, and again if there is a failover."""

@@ -5,7 +5,7 @@ import secrets
 from typing import Iterator, Optional
 
 from ..auth import access
-from ..base import db
+from ..base import db, passwords
 from ..base.address import Address
 from ..base.db import Connection, Conninfo
 from ..base.errors import Failure, Refused, Unreachable
@@ -29,8 +29,7 @@ def _connect(server: Server, conninfo: Conninfo, peer: Address) -> Connection:
 def _is_member(server: Server, conninfo: Conninfo, peer: Address,
                password: Optional[str]) -> Optional[bool]:
     """None if the peer does not say.  A reinstalled machine has often lost the password."""
-    password = (password or access.stored_password(server.passfile, conninfo["user"],
-                                                   conninfo["dbname"], peer)
+    password = (password or passwords.in_file(server.passfile, conninfo["user"], conninfo["dbname"], peer)
                 or secrets.token_urlsafe(24))
     try:
         with _connect(server, {**conninfo, "password": password}, peer) as node:
@@ -72,11 +71,16 @@ def cluster_id(node: Connection) -> Optional[int]:
 
 
 def stored_members(server: Server) -> list[Conninfo]:
-    """For a node that cannot read its journal: the members that its password file names."""
+    """For a node that cannot read its journal: the members that its password file names.
+
+    A line with an outdated password may name a server that has left, which must not get the new one.
+    """
     conninfo = db.parse_conninfo(server.identity("conninfo") or "", allow_password=True)
     role = conninfo.get("user", server.superuser)
     return [{**conninfo, "user": each, "host": peer.host, "hostaddr": "", "port": str(peer.port)}
-            for each in (role, access.other_role(role)) for peer in access.stored_addresses(server.passfile, each)]
+            for each in (role, access.other_role(role)) for peer in access.stored_addresses(server.passfile, each)
+            if passwords.in_file(server.passfile, each, conninfo.get("dbname", ""), peer)
+            == passwords.of_node(server.passfile, each, conninfo.get("dbname", ""), peer)]
 
 
 def _own_members(server: Server) -> Iterator[Connection]:
@@ -85,10 +89,11 @@ def _own_members(server: Server) -> Iterator[Connection]:
     own = Address(conninfo.get("host") or conninfo.get("hostaddr") or "",
                   int(conninfo.get("port", 5432)))
     peers = access.stored_addresses(server.passfile, conninfo.get("user", server.superuser))
+    members: list[Address] = []
     has_answered = False
     with contextlib.suppress(Failure):
         with server.connect(conninfo.get("dbname") or server.setting("quorum.database")) as local:
-            peers += map(clusters.address_of, local.rows("SELECT conninfo FROM quorum.nodes"))
+            members += map(clusters.address_of, local.rows("SELECT conninfo FROM quorum.nodes"))
             has_answered = True
             yield local
     if not has_answered and all(peer == own for peer in peers):
@@ -97,8 +102,11 @@ def _own_members(server: Server) -> Iterator[Connection]:
                       "names no other member",
                       "Check --via. Start the server and run this command again. If that cluster no "
                       "longer exists, move the directory's files away.")
-    for peer in dict.fromkeys(peers):
-        with contextlib.suppress(Failure), _connect(server, conninfo, peer) as node:
+    for peer in dict.fromkeys(peers + members):
+        password = peer in members and passwords.of_node(server.passfile, conninfo.get("user", ""),
+                                                         conninfo.get("dbname", ""), peer)
+        login = {**conninfo, "password": password} if password else conninfo
+        with contextlib.suppress(Failure), _connect(server, login, peer) as node:
             if cluster_id(node) in (None, server.cluster_id):
                 yield node
 

@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 from typing import Iterable, Optional
 
-from ..base import account, files
+from ..base import account, files, passwords
 from ..base.account import Account
 from ..base.db import Connection
 from ..base.errors import Failure, Refused, Unreachable, UsageError
@@ -442,4 +442,5 @@ def find(arguments: argparse.Namespace, may_be_new: bool = False) -> Server:
         if os.getuid() == 0:
             os.chown(server.data, server.owner.uid, server.owner.gid, follow_symlinks=False)
     server.owner.assume(server.home)
+    passwords.data_directory = server.data
     return server

@@ -71,7 +71,7 @@ C<test/run/check-tap> sets the environment that these need and runs the tests as
 The test talks to the servers through Unix sockets, which neither a cut link nor a namespace touches. The servers talk to
 each other through TCP, as the role quorum_link.
 
-Independent servers are set up with quorum.init() and quorum.join(), and each has a password file of its own.  Other
+Independent servers are set up with quorum.init() and quorum.join(), and each stores the password.  Other
 clusters use create_cluster() and join_cluster(), and quorum_link is then a member of quorum_peer alone.  A joining node
 asks for its membership as quorum_operator, a member of quorum_admin and nothing else.
 

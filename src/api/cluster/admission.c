@@ -36,6 +36,7 @@
 #include "schema/databases/database_stage.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/remote/peer_address.h"
 #include "transaction/remote/same_values.h"
 #include "transaction/sessions/may_write.h"
 
@@ -194,6 +195,7 @@ take_in(FunctionCallInfo fcinfo, bool as_voter, bool is_witness)
 	require_leadership();
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
+	peer_address_check_new(conninfo);
 	adoption_refuse_join_if_unfinished();
 	databases_refuse_join_while_adopting();
 	lock_membership();

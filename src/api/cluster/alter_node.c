@@ -32,6 +32,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/remote/link_trial.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/remote/peer_address.h"
 #include "transaction/sessions/may_write.h"
 
 #define LEADER_TIMEOUT_MS 5000		/* an election takes less */
@@ -123,7 +124,7 @@ report_failed_trial(bool works_now, const char *from, const MemberState *member,
 					from, member->node_name),
 			 errdetail_internal("%s", why),
 			 errhint("Check the options, and on that node the files that they name and the "
-					 "password file. Check pg_hba.conf on node \"%s\".", member->node_name)));
+					 "password. Check pg_hba.conf on node \"%s\".", member->node_name)));
 }
 
 /* Each machine has its own certificates, password file and routes. */
@@ -251,6 +252,7 @@ quorum_request_address(PG_FUNCTION_ARGS)
 	require_started_member();
 	new_conninfo = text_to_cstring(PG_GETARG_TEXT_PP(1));
 	check_conninfo(new_conninfo, "conninfo");
+	peer_address_check_new(new_conninfo);
 	request_address_here((uint32) PG_GETARG_INT32(0));
 	PG_RETURN_VOID();
 }
@@ -354,6 +356,28 @@ change_on_this_node(const NodeIdentity *identity, uint32 node_id)
 	pfree(status);
 }
 
+/*
+ * A string without a user or a database is a short one, as quorum.join() takes it.  It keeps those of
+ * the member, and its port and TLS options.  A full one is taken as it is, so it can also remove an option.
+ */
+static const char *
+complete_like(const char *conninfo, const char *present)
+{
+	static const char *const keywords[] = {"user", "dbname", "port"};
+
+	if ((conninfo_get_user(conninfo) != NULL || conninfo_get_user(present) == NULL) &&
+		(conninfo_get_option(conninfo, "dbname") != NULL || conninfo_get_option(present, "dbname") == NULL))
+		return conninfo;
+	for (int i = 0; i < lengthof(keywords); i++)
+	{
+		const char *value = conninfo_get_option(present, keywords[i]);
+
+		if (value != NULL)
+			conninfo = conninfo_with_default(conninfo, keywords[i], value);
+	}
+	return conninfo_with_security_of(conninfo, present);
+}
+
 Datum
 quorum_alter_node(PG_FUNCTION_ARGS)
 {
@@ -374,6 +398,9 @@ quorum_alter_node(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("the cluster has no node named \"%s\"", node_name),
 				 errhint("See quorum.nodes for the members.")));
+	new_conninfo = complete_like(new_conninfo, member->conninfo);
+	check_conninfo(new_conninfo, "conninfo");	/* again, for its length */
+	peer_address_check_new(new_conninfo);
 	if (!change_by_log(member->node_id))
 		change_on_this_node(&identity, member->node_id);
 	PG_RETURN_VOID();

@@ -30,6 +30,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "api/cluster/predecessor.h"
 #include "api/services/services_worker.h"
 #include "base/catalog/adoption_state.h"
 #include "base/node/former_member.h"
@@ -68,6 +69,7 @@ typedef struct Wishes
 	bool		as_voter;
 	bool		overwrite;
 	bool		as_witness;
+	bool		replaces;		/* in the place of the member of its name; see predecessor.h */
 } Wishes;
 
 /* What the node begins with, besides its identity. */
@@ -179,6 +181,20 @@ connect_to_leader(const char *via)
 	return leader;
 }
 
+PeerConnection *
+await_leader(const char *via)
+{
+	PeerConnection *peer = connect_to_member(via);
+	Deadline	deadline = deadline_in_ms(TAKE_IN_PATIENCE_MS);
+
+	while (peer_query(peer, "SELECT FROM quorum.status AS s, quorum.nodes AS n WHERE s.has_quorum AND n.is_leader"
+					  " AND (n.node_name = s.node_name OR n.link_state = 'up')", 0, NULL)->row_count == 0 &&
+		   !deadline_has_passed(deadline))
+		wait_for_change(RETRY_MS, "the members have not changed");
+	peer_close(peer);
+	return connect_to_leader(via);
+}
+
 /*
  * A backup from before quorum.force_new_cluster(), or of a node that was left behind, may hold what the log of this cluster does not, and its
  * position cannot tell.  So may one of the cluster that this one was made from a backup of.  If the backup has no lineage, that is known only now; the membership is given back.
@@ -267,6 +283,8 @@ ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity
 		physical_copy_advance_sequences();
 		start->has_advanced_sequences = true;
 	}
+	if (wishes->replaces)
+		predecessor_remove(leader, identity->node_name);
 	ask_for_membership(leader, identity, wishes, start);
 	refuse_new_adoption(leader, adoption_index);
 	inherited_logins_disable(leader, identity->node_name, identity->conninfo);	/* a refusal changes no role */
@@ -484,7 +502,7 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	check_node_name(node_name);
 	check_conninfo(conninfo, "conninfo");
 	check_conninfo(via, "via");
-	physical_copy_check_server();
+	physical_copy_check_server(wishes->replaces);
 	lock_membership();
 	writer_outlive_change();	/* the cluster may have one, and it is not this node */
 	refuse_if_member();
@@ -537,6 +555,19 @@ void
 join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite)
 {
 	join_as(node_name, conninfo, via, &(Wishes) {.overwrite = overwrite});
+}
+
+void
+join_as_successor(const char *node_name, const char *conninfo, const char *via)
+{
+	join_as(node_name, conninfo, via, &(Wishes) {.replaces = true});
+}
+
+void
+join_wait_until_in(uint64 index)
+{
+	wait_until_in(shmem_node_id(), index, false);
+	wait_for_own_sequences();
 }
 
 void

@@ -12,8 +12,17 @@
 extern PeerConnection *connect_to_member(const char *via);
 extern PeerConnection *connect_to_leader(const char *via);
 
+/* The same, but this waits for an election, also while `via` still names a leader that is lost. */
+extern PeerConnection *await_leader(const char *via);
+
 /* Like quorum.join_cluster() without as_voter.  The caller reports the node's role. */
 extern void join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite);
+
+/* The same for a physical copy, in the place of the member of that name. */
+extern void join_as_successor(const char *node_name, const char *conninfo, const char *via);
+
+/* For a join that goes on in the background: until this node serves, and has applied that log index. */
+extern void join_wait_until_in(uint64 index);
 
 /* Like quorum.join_cluster() with overwrite. */
 extern void join_keeping_rows(const char *node_name, const char *conninfo, const char *via, bool as_voter);

@@ -9,8 +9,6 @@
  */
 #include "postgres.h"
 
-#include "utils/builtins.h"
-
 #include "api/cluster/join_links.h"
 #include "api/cluster/peer_role.h"
 #include "base/node/shmem.h"
@@ -27,9 +25,9 @@ refuse_link(const char *from, const char *to, const char *conninfo, const char *
 			(errcode(may_pass ? ERRCODE_CONNECTION_FAILURE : ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
 			 errmsg("node \"%s\" cannot connect to node \"%s\"", from, to),
 			 errdetail("The connection string is \"%s\": %s", conninfo_for_display(conninfo), why),
-			 errhint("That address must lead from %s to %s; quorum.alter_node() changes a member's. The password "
-					 "file on %s needs a line for it, and pg_hba.conf on %s must accept role \"%s\".",
-					 from, to, from, to, role != NULL ? role : "")));
+			 errhint("That address must lead from %s to %s; quorum.alter_node() changes a member's. Node %s needs "
+					 "the password, which quorum.set_peer_password() stores, and pg_hba.conf on %s must accept "
+					 "role \"%s\".", from, to, from, to, role != NULL ? role : "")));
 }
 
 static void
@@ -72,10 +70,6 @@ join_check_links(PeerConnection *member, const char *node_name, const char *conn
 			peer_role_allow(conninfo, address);
 		else if (!is_leader && !(is_voter && links == LINKS_TO_VOTERS))
 			continue;
-		if (!is_reachable && stores_password && shmem_node_id() != 0)
-			ereport(WARNING,
-					(errmsg("node \"%s\" is unreachable, and has no password for node \"%s\"", name, node_name),
-					 errhint("When it is back, run SELECT quorum.allow_peer(%s) on it.", quote_literal_cstr(conninfo))));
 		if (!is_reachable)
 			continue;
 		trial = link_try_with_retries(address, name);

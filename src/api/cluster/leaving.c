@@ -423,6 +423,19 @@ leave(bool force, bool to_rejoin)
 }
 
 void
+leave_as_physical_copy(bool keeps_journal)
+{
+	NodeIdentity identity;
+
+	shmem_get_identity(&identity);
+	writer_outlive_change();
+	lock_membership();
+	if (has_identity_file())
+		set_journal_aside(&identity, keeps_journal, NULL);
+	restart_workers();
+}
+
+void
 leave_to_rejoin(void)
 {
 	if (has_something_to_leave())

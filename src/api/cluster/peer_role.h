@@ -1,6 +1,6 @@
 /*
  * peer_role.h
- *	  The role that nodes log in as, and the server's password file.  Process: client backends.
+ *	  The role that nodes log in as, and its password.  Process: client backends.
  */
 #ifndef QUORUM_PEER_ROLE_H
 #define QUORUM_PEER_ROLE_H
@@ -14,7 +14,10 @@
  */
 extern void peer_role_set_up(const char *conninfo, const char *password);
 
-/* Lets this server log in to that one with the password that it has for its own conninfo, if any. */
+/* The same on a member.  A role that cannot log in gets that password, and LOGIN. */
+extern void peer_role_set_password(const char *conninfo, const char *password);
+
+/* If this server has no password for that conninfo, it will use the one that it has for its own. */
 extern void peer_role_allow(const char *own_conninfo, const char *conninfo);
 
 #endif							/* QUORUM_PEER_ROLE_H */

@@ -131,16 +131,20 @@ physical_copy_refuse_recovery(void)
 }
 
 void
-physical_copy_check_server(void)
+physical_copy_check_server(bool replaces_source)
 {
 	physical_copy_refuse_recovery();
 	if (identity_exists() || !database_has_remains())
 		return;
-	physical_copy_check_inheritance();
-	warn_of_prepared_transactions();
+	refuse_source_of_adoption();
+	if (!replaces_source)
+	{
+		refuse_subscriptions();
+		warn_of_prepared_transactions();
+	}
 	if (SyncRepStandbyNames[0] == '\0')
 		return;
-	ereport(WARNING,
+	ereport(replaces_source ? DEBUG1 : WARNING,
 			(errmsg("synchronous_standby_names is set on this copy"),
 			 errdetail("Commits that write local tables or other databases wait for that standby."),
 			 errhint("Reset the setting, unless this server has a standby of its own.")));

@@ -11,8 +11,11 @@
 
 #include "transaction/remote/peer_query.h"
 
-/* For any join: refuses a standby, and checks what a copy has inherited besides the tables. */
-extern void physical_copy_check_server(void);
+/*
+ * For any join: refuses a standby, and checks what a copy has inherited besides the tables.  One that
+ * replaces its source is meant to go on with that server's subscriptions and standbys.
+ */
+extern void physical_copy_check_server(bool replaces_source);
 
 /* The first of those checks alone. */
 extern void physical_copy_refuse_recovery(void);

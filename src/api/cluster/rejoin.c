@@ -33,6 +33,7 @@
 #include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/physical_copy.h"
+#include "api/cluster/predecessor.h"
 #include "base/catalog/lineage.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
@@ -47,6 +48,7 @@
 #include "schema/marked_tables/suspension.h"
 #include "tables/definitions/name_conflicts.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/remote/peer_address.h"
 #include "transaction/sessions/writer.h"
 
 #define BLOCKER_CHECK_MS 200
@@ -86,43 +88,6 @@ check_role(PeerConnection *leader, const NodeIdentity *identity, const char *nod
 				 errhint("Switch over with quorum.transfer_leadership() first.")));
 }
 
-/* The leader shows a conninfo with its keywords in libpq's order. */
-static bool
-is_same_conninfo(const char *one, const char *other)
-{
-	return strcmp(conninfo_for_display(one), conninfo_for_display(other)) == 0;
-}
-
-/*
- * A file copy has the identity of its original, and must not remove that while it runs.  If this server
- * cannot log in at the member's address, the leader's link to it shows whether a node is there.
- */
-static void
-refuse_running_original(PeerConnection *leader, const char *name, const char *conninfo)
-{
-	char	   *why_not;
-	PeerConnection *peer = peer_connect(conninfo, NULL, psprintf("node \"%s\"", name), &why_not);
-	bool		is_running;
-
-	if (peer == NULL)
-		is_running = peer_query(leader, "SELECT FROM quorum.node_members() WHERE node_name = $1"
-								" AND (reachable OR is_leader)", 1, &name)->row_count > 0;
-	else
-	{
-		is_running = peer_query(peer, "SELECT pg_catalog.to_regclass('quorum.status')", 0, NULL)->rows[0][0] != NULL &&
-			peer_query(peer, "SELECT FROM quorum.status WHERE node_name = $1 AND quorum.instance_id() <> $2",
-					   2, (const char *[]) {name, own_instance_id()})->row_count > 0;
-		peer_close(peer);
-	}
-	if (is_running)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("node \"%s\" is still running on another server", name),
-				 errdetail("This server has a copy of that node's files, and the rejoin would remove the node."),
-				 errhint("To replace that node, shut it down first. To add this server beside it, call "
-						 "quorum.leave_cluster(force => true) here, and then join with overwrite => true.")));
-}
-
 /*
  * Returns the names of the members that this server replaces: the one that it has been, and the one
  * that an interrupted call has added.  A node with a damaged identity file knows neither its ID nor
@@ -140,11 +105,11 @@ find_predecessors(PeerConnection *leader, const NodeIdentity *identity, const ch
 	{
 		char	  **row = members->rows[i];
 		bool		same_name = strcmp(row[1], node_name) == 0;
-		bool		same_conninfo = is_same_conninfo(row[2], conninfo);
+		bool		same_conninfo = conninfo_equals(row[2], conninfo);
 
 		if ((same_name && same_conninfo) ||
 			(strtoul(row[0], NULL, 10) == identity->node_id && strcmp(row[1], identity->node_name) == 0 &&
-			 is_same_conninfo(row[2], identity->conninfo)))
+			 conninfo_equals(row[2], identity->conninfo)))
 		{
 			if (!same_conninfo)	/* else the address is known to lead here */
 				refuse_running_original(leader, row[1], row[2]);
@@ -360,6 +325,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 		names = lappend(names, qualified_name_of(((FormerCopy *) lfirst(cell))->relid));
 	if (suspended_tables_exist())	/* since the first check */
 		suspension_refuse_rejoin();
+	peer_address_remember_members();
 	leave_to_rejoin();
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));

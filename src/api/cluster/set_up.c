@@ -3,6 +3,9 @@
  *	  quorum.init() and quorum.join(): the set-up of a server, which quorumctl calls for independent ones.
  *
  * They prepare the login and the settings, and then do what create_cluster() and join_cluster() do.
+ * quorum.replace_node() is such a join for a promoted standby, and quorum.set_peer_password() repeats
+ * the preparation of the login.
+ *
  * The preparations are not undone after a failure, and a repeated call finds them in place.
  *
  * Runs in the client backend of a superuser.  Must never show the password.
@@ -24,6 +27,8 @@
 #include "api/cluster/join_links.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/peer_role.h"
+#include "api/cluster/physical_copy.h"
+#include "api/cluster/predecessor.h"
 #include "api/cluster/set_writes.h"
 #include "api/cluster/voters.h"
 #include "base/node/identity.h"
@@ -32,21 +37,24 @@
 #include "base/util/conninfo.h"
 #include "ipc/status/config_digest.h"
 #include "schema/common/ddl_secrets.h"
+#include "transaction/remote/leader_request.h"
 #include "transaction/remote/node_check.h"
 
 #define PEER_ROLE "quorum_link"
 
 PG_FUNCTION_INFO_V1(quorum_init);
 PG_FUNCTION_INFO_V1(quorum_join);
+PG_FUNCTION_INFO_V1(quorum_replace_node);
+PG_FUNCTION_INFO_V1(quorum_set_peer_password);
 PG_FUNCTION_INFO_V1(quorum_wants_vote);
 
 #define TEXT_ARGUMENT(number) (PG_ARGISNULL(number) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(number)))
 
-/* ---- common to both ---- */
+/* ---- common to all ---- */
 
 /* The statement's text may contain the password, so it is kept from the log and pg_stat_activity. */
 static Datum
-run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const char *name, int password_number)
+run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const char *name, int nullable_number)
 {
 	secrets_hide_statement();
 	pgstat_report_activity(STATE_RUNNING, psprintf("SELECT %s(...)", name));
@@ -56,24 +64,31 @@ run_hidden(void (*function) (FunctionCallInfo), FunctionCallInfo fcinfo, const c
 				 errmsg("must be superuser to call %s()", name),
 				 errhint("Members of quorum_admin can call quorum.create_cluster() and quorum.join_cluster().")));
 	for (int i = 0; i < PG_NARGS(); i++)
-		if (PG_ARGISNULL(i) && i != password_number)
+		if (PG_ARGISNULL(i) && i != nullable_number)
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 errmsg("only the password of %s() may be null", name)));
+					 errmsg("argument %d of %s() must not be null", i + 1, name)));
 	function(fcinfo);
 	PG_RETURN_VOID();
 }
 
 static void
-check_call(const char *node_name, const char *password, const char *function)
+check_password(const char *password)
 {
 	if (password != NULL && (password[0] == '\0' || strpbrk(password, "\r\n") != NULL))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the password must not be empty or contain a line break")));
+}
+
+static void
+check_call(const char *node_name, const char *password, const char *function, bool may_be_member)
+{
+	check_password(password);
 	check_node_name(node_name);
 	require_shared_state();
-	refuse_if_member();
+	if (!may_be_member)
+		refuse_if_member();
 
 	/* Other processes must see the extension, and a rollback would undo nothing. */
 	PreventInTransactionBlock(true, function);
@@ -107,7 +122,7 @@ init(FunctionCallInfo fcinfo)
 	char	   *password = TEXT_ARGUMENT(2);
 	WritesMode	writes = writes_mode_of(TEXT_ARGUMENT(3));
 
-	check_call(node_name, password, "quorum.init()");
+	check_call(node_name, password, "quorum.init()", false);
 	begin_first_node(node_name, conninfo);
 	refuse_remains();
 	peer_role_set_up(conninfo, password);
@@ -195,6 +210,8 @@ become_voter(const char *node_name, int standbys)
 	int			count = 1;
 
 	shmem_get_status(status);
+	if (status_member_by_name(status, node_name) != NULL && status_member_by_name(status, node_name)->is_voter)
+		return;					/* a repeated quorum.replace_node() */
 	for (const MemberState *member = status->members; member < &status->members[status->member_count]; member++)
 		if (status->voter_count == 1 && !member->is_voter && member->node_id != shmem_node_id() && wants_vote(member))
 			names[count++] = CStringGetTextDatum(member->node_name);
@@ -218,43 +235,141 @@ become_voter(const char *node_name, int standbys)
 	ereport(NOTICE, (errmsg("node \"%s\" is one of %d voters", node_name, status->voter_count)));
 }
 
+/* The arguments with which quorum.join() and quorum.replace_node() begin. */
+typedef struct JoinCall
+{
+	char	   *node_name;
+	char	   *conninfo;
+	char	   *via;
+	char	   *password;
+	bool		as_voter;
+} JoinCall;
+
+static JoinCall
+join_call(FunctionCallInfo fcinfo)
+{
+	JoinCall	call = {.node_name = TEXT_ARGUMENT(0), .password = TEXT_ARGUMENT(3), .as_voter = PG_GETARG_BOOL(4)};
+
+	call.via = complete(TEXT_ARGUMENT(2), "via", NULL, DEF_PGPORT_STR);
+	call.conninfo = complete(TEXT_ARGUMENT(1), "conninfo", call.via, GetConfigOption("port", false, false));
+	return call;
+}
+
+/* Returns a connection to the member at `via`. */
+static PeerConnection *
+prepare_login(const JoinCall *call)
+{
+	/* First, so that a mistyped password or address changes nothing here. */
+	PeerConnection *member = connect_to_member(call->password == NULL ? call->via :
+											   conninfo_with_default(call->via, "password", call->password));
+
+	choose_database();
+	peer_role_set_up(call->conninfo, call->password);
+	peer_role_allow(call->conninfo, call->via);
+	check_leads_to_instance(call->conninfo, "this node", own_instance_id());
+	return member;
+}
+
+static void
+prepare_join(const JoinCall *call, PeerConnection *member)
+{
+	join_check_links(member, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS);
+	copy_settings(member);
+	peer_close(member);
+}
+
+static void
+finish_join(const JoinCall *call)
+{
+	PeerConnection *leader = connect_to_leader(call->via);
+
+	/* Again, because another node may have joined at the same time. */
+	join_check_links(leader, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS);
+	if (call->as_voter)
+	{
+		identity_note_wants_vote();
+		become_voter(call->node_name, atoi(peer_query(leader, standbys_query, 0, NULL)->rows[0][0]));
+	}
+	peer_close(leader);
+}
+
 static void
 join(FunctionCallInfo fcinfo)
 {
-	char	   *node_name = TEXT_ARGUMENT(0);
-	char	   *via = complete(TEXT_ARGUMENT(2), "via", NULL, DEF_PGPORT_STR);
-	char	   *conninfo = complete(TEXT_ARGUMENT(1), "conninfo", via, GetConfigOption("port", false, false));
-	char	   *password = TEXT_ARGUMENT(3);
-	PeerConnection *member;
+	JoinCall	call = join_call(fcinfo);
 
-	check_call(node_name, password, "quorum.join()");
-
-	/* First, so that a mistyped password or address changes nothing here. */
-	member = connect_to_member(password != NULL ? conninfo_with_default(via, "password", password) : via);
-	choose_database();
-	peer_role_set_up(conninfo, password);
-	peer_role_allow(conninfo, via);
-	check_leads_to_instance(conninfo, "this node", own_instance_id());
-	join_check_links(member, node_name, conninfo, LINKS_WITH_PASSWORDS);
-	copy_settings(member);
-	peer_close(member);
-
-	join_as_learner(node_name, conninfo, via, PG_GETARG_BOOL(5));
-
-	/* Again, because another node may have joined at the same time. */
-	member = connect_to_leader(via);
-	join_check_links(member, node_name, conninfo, LINKS_WITH_PASSWORDS);
-
-	if (PG_GETARG_BOOL(4))
-	{
-		identity_note_wants_vote();
-		become_voter(node_name, atoi(peer_query(member, standbys_query, 0, NULL)->rows[0][0]));
-	}
-	peer_close(member);
+	check_call(call.node_name, call.password, "quorum.join()", false);
+	prepare_join(&call, prepare_login(&call));
+	join_as_learner(call.node_name, call.conninfo, call.via, PG_GETARG_BOOL(5));
+	finish_join(&call);
 }
 
 Datum
 quorum_join(PG_FUNCTION_ARGS)
 {
 	return run_hidden(join, fcinfo, "quorum.join", 3);
+}
+
+/* ---- quorum.replace_node() ---- */
+
+static void
+replace_node(FunctionCallInfo fcinfo)
+{
+	JoinCall	call = join_call(fcinfo);
+	PeerConnection *leader;
+
+	check_call(call.node_name, call.password, "quorum.replace_node()", true);
+	physical_copy_refuse_recovery();
+	predecessor_require_copy();
+	peer_close(prepare_login(&call));
+	require_workers();
+	leader = await_leader(call.via);
+	if (predecessor_is_replaced(leader, call.node_name, call.conninfo))
+	{
+		join_wait_until_in(strtou64(peer_query(leader, "SELECT coalesce(chosen_index, 0) FROM quorum.status",
+											   0, NULL)->rows[0][0], NULL, 10));
+		peer_close(leader);
+	}
+	else
+	{
+		predecessor_prepare(leader, call.node_name);
+		prepare_join(&call, leader);
+		join_as_successor(call.node_name, call.conninfo, call.via);
+	}
+	finish_join(&call);
+}
+
+Datum
+quorum_replace_node(PG_FUNCTION_ARGS)
+{
+	return run_hidden(replace_node, fcinfo, "quorum.replace_node", 3);
+}
+
+/* ---- quorum.set_peer_password() ---- */
+
+static void
+set_peer_password(FunctionCallInfo fcinfo)
+{
+	char	   *password = TEXT_ARGUMENT(0);
+	char	   *role = TEXT_ARGUMENT(1);
+	NodeStatus *status = palloc(sizeof(NodeStatus));
+	NodeIdentity identity;
+	const MemberState *self;
+	const char *conninfo;
+
+	check_password(password);
+	require_membership(&identity);
+	PreventInTransactionBlock(true, "quorum.set_peer_password()");
+	shmem_get_status(status);
+	self = status_member(status, identity.node_id);
+	conninfo = self != NULL ? self->conninfo : identity.conninfo;
+	if (role != NULL && role[0] != '\0')
+		conninfo = conninfo_with_option(conninfo, "user", role);
+	peer_role_set_password(conninfo_with_default(conninfo, "user", PEER_ROLE), password);
+}
+
+Datum
+quorum_set_peer_password(PG_FUNCTION_ARGS)
+{
+	return run_hidden(set_peer_password, fcinfo, "quorum.set_peer_password", 1);
 }

@@ -31,6 +31,7 @@
 #include "ipc/proposals/turn.h"
 #include "transaction/capture/capture.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/remote/peer_address.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
 
@@ -225,15 +226,17 @@ libpq_string(const NodeStatus *status)
 {
 	StringInfoData hosts;
 	StringInfoData ports;
+	ListCell   *cell;
 
 	initStringInfo(&hosts);
 	initStringInfo(&ports);
-	for (int i = 0; i < status->member_count; i++)
+	foreach(cell, member_addresses(status))
 	{
+		int			i = foreach_current_index(cell);
 		char	   *host;
 		char	   *port;
 
-		conninfo_get_address(status->members[i].conninfo, &host, &port);
+		conninfo_address_as_values(lfirst(cell), &host, &port);
 		appendStringInfo(&hosts, "%s%s", i > 0 ? "," : "", host);
 		appendStringInfo(&ports, "%s%s", i > 0 ? "," : "", port);
 	}
@@ -246,15 +249,17 @@ static char *
 jdbc_string(const NodeStatus *status)
 {
 	StringInfoData text;
+	ListCell   *cell;
 
 	initStringInfo(&text);
 	appendStringInfoString(&text, "jdbc:postgresql://");
-	for (int i = 0; i < status->member_count; i++)
+	foreach(cell, member_addresses(status))
 	{
+		int			i = foreach_current_index(cell);
 		char	   *host;
 		char	   *port;
 
-		conninfo_get_address(status->members[i].conninfo, &host, &port);
+		conninfo_address_as_values(lfirst(cell), &host, &port);
 		appendStringInfo(&text, strchr(host, ':') != NULL ? "%s[%s]:%s" : "%s%s:%s", i > 0 ? "," : "", host, port);
 	}
 	appendStringInfo(&text, "/%s?targetServerType=primary&hostRecheckSeconds=0&connectTimeout=2",

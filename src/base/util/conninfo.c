@@ -62,6 +62,12 @@ conninfo_for_display(const char *conninfo)
 }
 
 bool
+conninfo_equals(const char *one, const char *other)
+{
+	return strcmp(conninfo_for_display(one), conninfo_for_display(other)) == 0;
+}
+
+bool
 conninfo_is_valid(const char *conninfo)
 {
 	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
@@ -75,23 +81,76 @@ conninfo_is_valid(const char *conninfo)
 	return has_option;
 }
 
-void
-conninfo_get_address(const char *conninfo, char **host, char **port)
+/* Like libpq, this keeps empty items and spaces.  An option that is not set has one empty item. */
+static List *
+list_option(const char *conninfo, const char *keyword)
 {
-	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
+	char	   *rest = conninfo_get_option(conninfo, keyword);
+	List	   *items = NIL;
+
+	if (rest == NULL)
+		rest = "";
+	for (char *comma; (comma = strchr(rest, ',')) != NULL; rest = comma + 1)
+		items = lappend(items, pnstrdup(rest, comma - rest));
+	return lappend(items, rest);
+}
+
+static char *
+item_or_empty(const List *items, int number)
+{
+	return number < list_length(items) ? list_nth(items, number) : "";
+}
+
+List *
+conninfo_addresses(const char *conninfo)
+{
+	List	   *hosts = list_option(conninfo, "host");
+	List	   *hostaddrs = list_option(conninfo, "hostaddr");
+	List	   *ports = list_option(conninfo, "port");
+	List	   *addresses = NIL;
+
+	for (int i = 0; i < Max(list_length(hosts), list_length(hostaddrs)); i++)
+	{
+		ConninfoAddress *address = palloc(sizeof(ConninfoAddress));
+
+		address->host = item_or_empty(hosts, i);
+		address->hostaddr = item_or_empty(hostaddrs, i);
+		address->port = item_or_empty(ports, list_length(ports) == 1 ? 0 : i);	/* one serves all hosts */
+		address->name = address->host[0] != '\0' ? address->host : address->hostaddr;
+		addresses = lappend(addresses, address);
+	}
+	return addresses;
+}
+
+static const char *
+port_of(const ConninfoAddress *address)
+{
+	return address->port[0] != '\0' ? address->port : DEF_PGPORT_STR;
+}
+
+bool
+conninfo_address_equals(const ConninfoAddress *one, const ConninfoAddress *other)
+{
+	return strcmp(one->host, other->host) == 0 && strcmp(one->hostaddr, other->hostaddr) == 0 &&
+		strcmp(port_of(one), port_of(other)) == 0;
+}
+
+static char *
+as_value(const char *value)
+{
 	StringInfoData quoted;
 
-	*host = pstrdup("");
-	*port = pstrdup("5432");
-	for (PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
-	{
-		if (option->val == NULL || (strcmp(option->keyword, "host") != 0 && strcmp(option->keyword, "port") != 0))
-			continue;
-		initStringInfo(&quoted);
-		append_value(&quoted, option->val);
-		*(option->keyword[0] == 'h' ? host : port) = quoted.data;
-	}
-	PQconninfoFree(options);
+	initStringInfo(&quoted);
+	if (value[0] != '\0')
+		append_value(&quoted, value);
+	return quoted.data;
+}
+
+void
+conninfo_address_as_values(const ConninfoAddress *address, char **host, char **port)
+{
+	*host = as_value(address->name);
+	*port = as_value(port_of(address));
 }
 
 char *
@@ -111,11 +170,18 @@ char *
 conninfo_with_default(const char *conninfo, const char *keyword, const char *value)
 {
 	const char *present = conninfo_get_option(conninfo, keyword);
+
+	return conninfo_with_option(conninfo, keyword, present != NULL && present[0] != '\0' ? present : value);
+}
+
+char *
+conninfo_with_option(const char *conninfo, const char *keyword, const char *value)
+{
 	StringInfoData text;
 
 	initStringInfo(&text);
 	appendStringInfo(&text, "%s %s=", conninfo_for_display(conninfo), keyword);
-	append_value(&text, present != NULL && present[0] != '\0' ? present : value);
+	append_value(&text, value);
 
 	/* libpq's order makes equal options give equal strings, but would drop a password. */
 	return strcmp(keyword, "password") == 0 ? text.data : conninfo_for_display(text.data);

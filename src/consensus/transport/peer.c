@@ -3,7 +3,7 @@
  *	  One outgoing link: the libpq connection on which this worker sends to one other member.
  *
  * Runs in the consensus worker.  It must never wait: every libpq call is the non-blocking one, so that a black-holed
- * address costs nobody else anything; and names are resolved beside it (resolve.c).  It must
+ * address costs nobody else anything; and names are resolved beside it (base/node/resolve.c).  It must
  * never log a conninfo: there may be a password in it; libpq's messages about a well-formed one hold none.
  *
  * Invariants

@@ -18,9 +18,9 @@
 
 #include "libpq-fe.h"
 
+#include "base/node/resolve.h"
 #include "consensus/transport/frame_queue.h"
 #include "consensus/transport/peer_login.h"
-#include "consensus/transport/resolve.h"
 #include "consensus/transport/transport.h"
 
 typedef enum PeerState

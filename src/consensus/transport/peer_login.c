@@ -16,6 +16,7 @@
 
 #include "lib/stringinfo.h"
 
+#include "base/node/node_passwords.h"
 #include "base/util/fixed_settings.h"
 #include "consensus/transport/peer_login.h"
 
@@ -32,12 +33,12 @@ login_start(const TransportPeer *member, const Resolver *resolver, const Transpo
 	char		application_name[NAMEDATALEN * 2 + 32];
 	const char *keywords[] = {
 		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout",
-		"connect_timeout", "gssencmode", "dbname", "host", "hostaddr", "application_name",
+		"connect_timeout", "gssencmode", "password", "dbname", "host", "hostaddr", "application_name",
 		"replication", "options", "client_encoding", NULL
 	};
 	const char *values[] = {
 		"1", "3", "1", "3", "3000",
-		"2", "disable", member->conninfo, hosts, addresses, application_name,
+		"2", "disable", node_password_for(member->conninfo, NULL), member->conninfo, hosts, addresses, application_name,
 		kind == LINK_WALSENDER ? "database" : "false", fixed_settings_of_connection(),
 		"SQL_ASCII",			/* the database's default may have no conversion to its encoding */
 		NULL

@@ -11,8 +11,8 @@
 
 #include "libpq-fe.h"
 
+#include "base/node/resolve.h"
 #include "base/util/login_errors.h"
-#include "consensus/transport/resolve.h"
 #include "consensus/transport/transport.h"
 
 typedef enum LinkKind

@@ -22,6 +22,7 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
+#include "base/node/resolve.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/file_bytes.h"
@@ -176,16 +177,14 @@ parse_text(const char *text)
 	return *rules;
 }
 
+/* The host is a name only if the C library cannot resolve names in the background. */
 static void
-append_addresses(StringInfo addresses, const char *conninfo)
+append_address(StringInfo addresses, const char *host)
 {
 	struct addrinfo hint = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
 	struct addrinfo *found = NULL;
 	char		number[NI_MAXHOST];
-	char	   *host;
-	char	   *port;
 
-	conninfo_get_address(conninfo, &host, &port);
 	if (host[0] == '/' || host[0] == '@')
 		appendStringInfoString(addresses, " local");
 	else if (getaddrinfo(host, NULL, &hint, &found) == 0)
@@ -195,6 +194,25 @@ append_addresses(StringInfo addresses, const char *conninfo)
 							NI_NUMERICHOST) == 0)
 				appendStringInfo(addresses, " %.*s", (int) strcspn(number, "%"), number);
 		freeaddrinfo(found);
+	}
+}
+
+static void
+append_addresses(StringInfo addresses, const char *conninfo)
+{
+	ListCell   *cell;
+
+	foreach(cell, conninfo_addresses(conninfo))
+	{
+		const char *host = ((const ConninfoAddress *) lfirst(cell))->name;
+		List	   *found = list_make1((char *) host);
+		char	   *why;
+		ListCell   *each;
+
+		if (resolver_takes(host))
+			found = resolve_host(host, NO_DEADLINE, NULL, &why);
+		foreach(each, found)
+			append_address(addresses, lfirst(each));
 	}
 }
 

@@ -11,6 +11,10 @@
  *	 - the file has changed, and the role's password has not, since the two last agreed.
  * The last condition keeps an outdated file from bringing back a password that was revoked.
  *
+ * The worker also copies the role's password from that file into the data directory, so that the node
+ * survives the loss of its home directory.  Release 1.5 kept it only in the file, and quorumctl does.
+ * The file stays as it is, because its lines may also serve other programs.
+ *
  * Process: check worker.  Must never take a password from the network, or give one to a role that has
  * none.  Locks: SHARE ROW EXCLUSIVE on pg_authid, for the change.
  */
@@ -20,13 +24,14 @@
 #include "access/table.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_authid.h"
-#include "libpq-fe.h"
 #include "libpq/crypt.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "base/catalog/replicated_schemas.h"
+#include "base/node/node_passwords.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/file_bytes.h"
@@ -36,6 +41,7 @@
 #include "replica/config/peer_password.h"
 #include "transaction/remote/leader_request.h"
 #include "transaction/remote/link_trial.h"
+#include "transaction/sessions/writer.h"
 
 /* Holds the CRC32C of the role's stored password, as of the last time that the password file agreed. */
 #define AGREED_PATH QUORUM_DIRECTORY "/agreed_password"
@@ -52,17 +58,6 @@ stored_password(const char *role)
 	Datum		value = row != NULL ? SysCacheGetAttr(AUTHNAME, row, Anum_pg_authid_rolpassword, &is_null) : 0;
 
 	return is_null ? NULL : TextDatumGetCString(value);
-}
-
-/* libpq reads the password file when a connection starts.  This one ends before its login. */
-char *
-password_in_file(const char *conninfo)
-{
-	PGconn	   *connection = PQconnectStart(conninfo);
-	char	   *password = connection != NULL ? pstrdup(PQpass(connection)) : "";
-
-	PQfinish(connection);
-	return password;
 }
 
 static bool
@@ -142,6 +137,44 @@ replace_password(const char *role, const char *stored, const char *password)
 	return is_unchanged;
 }
 
+/*
+ * quorumctl manages the password files of a whole server in single-primary mode, where "quorumctl allow"
+ * decides which addresses get the password.  A cluster's first node and a joining one cannot tell yet.
+ */
+static bool
+keeps_own_password(const NodeStatus *status)
+{
+	return node_password_exists(NULL) || (status->member_count > 1 && status->has_quorum &&
+		(writer_is_multi_primary() || !(shmem_is_witness() || database_is_replicated())));
+}
+
+static void
+keep_in_data_directory(const MemberState *self, const char *role)
+{
+	static uint32 last_tried = 0;
+	char	   *password = password_in_file(self->conninfo);
+	char	   *stored;
+	char	   *pair;
+
+	if (password[0] == '\0' || node_password_for(self->conninfo, NULL) != NULL)
+		return;
+
+	/* With the lock, a password that an administrator stores meanwhile is not overwritten. */
+	node_passwords_lock();
+	stored = stored_password(role);
+	if (stored == NULL)
+		return;
+
+	/* Checking a password is slow on purpose, so a wrong one is not checked again and again. */
+	pair = psprintf("%s %s", stored, password);
+	if (crc_of(pair, strlen(pair)) == last_tried)
+		return;
+	if (agrees(role, stored, password))
+		node_password_store(self->conninfo, password);
+	else
+		last_tried = crc_of(pair, strlen(pair));
+}
+
 /* Returns the name of the member that has confirmed the new password, or NULL if nothing changed. */
 static const char *
 follow_file(const NodeStatus *status, const MemberState *self, const char *role)
@@ -209,6 +242,8 @@ peer_password_look(void)
 		return;
 	worker_begin_transaction();
 	confirmed_by = follow_file(status, self, role);
+	if (keeps_own_password(status))
+		keep_in_data_directory(self, role);
 	worker_commit_transaction();
 	if (confirmed_by != NULL)
 		ereport(LOG,

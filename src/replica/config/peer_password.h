@@ -7,9 +7,6 @@
 
 #include "postgres.h"
 
-/* The password that this server would log in with; empty if it has none. */
-extern char *password_in_file(const char *conninfo);
-
 /* Call outside a transaction, every few seconds. */
 extern void peer_password_look(void);
 

@@ -172,17 +172,24 @@ starts_argument(const char *text)
 	return strncmp(text, "=>", 2) == 0 || strncmp(text, ":=", 2) == 0;
 }
 
-/* Does it seem to call quorum.init() or quorum.join(), with or without quotes around the names? */
+/* Does it seem to call a function that takes the peers' password, with or without quotes around the names? */
 static bool
 calls_set_up(const char *text)
 {
+	static const char *const functions[] = {"init", "join", "replace_node", "set_peer_password"};
+
 	while ((text = after_keyword(text, "quorum")) != NULL)
 	{
 		const char *name = text + strspn(text, "\". ");
 
-		if ((pg_strncasecmp(name, "init", 4) == 0 || pg_strncasecmp(name, "join", 4) == 0) &&
-			name[4] != '_' && !isalnum((unsigned char) name[4]))
-			return true;
+		for (int i = 0; i < lengthof(functions); i++)
+		{
+			size_t		length = strlen(functions[i]);
+
+			if (pg_strncasecmp(name, functions[i], length) == 0 && name[length] != '_' &&
+				!isalnum((unsigned char) name[length]))
+				return true;
+		}
 	}
 	return false;
 }
@@ -220,7 +227,7 @@ secrets_word_message(ErrorData *error)
 	if (error->cursorpos > 0 && calls_set_up(debug_query_string))
 	{
 		error->output_to_server = false;
-		pgstat_report_activity(STATE_RUNNING, "<failed call of quorum.init() or quorum.join()>");
+		pgstat_report_activity(STATE_RUNNING, "<failed call that may contain a password>");
 	}
 
 	/* A function may have got the secret as an argument, so a context also hides the statement. */

@@ -15,7 +15,6 @@
 #include "fmgr.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
-#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
@@ -30,6 +29,7 @@
 #include "base/node/late_settings.h"
 #include "base/node/log_format.h"
 #include "transaction/remote/node_check.h"
+#include "transaction/remote/peer_address.h"
 #include "transaction/sessions/writer.h"
 
 PG_FUNCTION_INFO_V1(quorum_check_installation);
@@ -145,18 +145,6 @@ may_be_given(const PQconninfoOption *option)
 	return false;
 }
 
-/*
- * libpq looks the password up by "host", and sends it to "hostaddr".  So only a role that has the
- * peers' password anyway may give both.
- */
-static bool
-may_redirect_password(void)
-{
-	Oid			peer_role = get_role_oid("quorum_peer", true);
-
-	return superuser() || (OidIsValid(peer_role) && has_privs_of_role(GetUserId(), peer_role));
-}
-
 void
 check_conninfo(const char *conninfo, const char *parameter)
 {
@@ -196,7 +184,9 @@ check_conninfo(const char *conninfo, const char *parameter)
 	if (refused != NULL)
 		refuse_conninfo(parameter, strcmp(refused, "host") == 0 ? "The connection string specifies a Unix socket." : psprintf("The connection string sets \"%s\".", refused),
 						"Non-superusers can specify only host, hostaddr, port, dbname, user, and options that begin with ssl, except sslkeylogfile.");
-	if (has_host && has_address && !may_redirect_password())
+
+	/* libpq looks the password up by "host", and sends it to "hostaddr". */
+	if (has_host && has_address && !caller_may_direct_password())
 		refuse_conninfo(parameter, "The connection string sets both \"host\" and \"hostaddr\".",
 						"Give only one of them, or ask a superuser. The password for the host would be sent to the address.");
 	if (!has_host && !has_address)

@@ -39,6 +39,7 @@
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/status/known_nodes.h"
+#include "transaction/remote/peer_address.h"
 #include "transaction/remote/peer_query.h"
 
 struct PeerConnection
@@ -47,6 +48,7 @@ struct PeerConnection
 	char	   *target;
 	int			query_timeout_ms;
 	PostgresPollingStatusType login;	/* what the attempt to connect waits for, or its end */
+	char	   *lookup_failure; /* why its host has no address, or NULL */
 	bool		was_accepted;	/* something listens at the address */
 	char	   *copied;			/* libpq's buffer with the message that was returned last, or NULL */
 	MemoryContextCallback on_reset;
@@ -238,7 +240,7 @@ char *
 peer_login_failure(PeerConnection *peer, int timeout_ms)
 {
 	if (peer->login == PGRES_POLLING_FAILED)
-		return pchomp(PQerrorMessage(peer->conn));
+		return peer->lookup_failure != NULL ? peer->lookup_failure : pchomp(PQerrorMessage(peer->conn));
 	return peer->login == PGRES_POLLING_OK ? NULL : psprintf("No answer within %d seconds.", timeout_ms / 1000);
 }
 
@@ -255,7 +257,8 @@ finish_connecting(PeerConnection *peer, int timeout_ms)
  * changes what our queries mean there.
  */
 static PGconn *
-start_connecting(const char *conninfo, const char *user, const char *database)
+start_connecting(const char *conninfo, const char *user, const char *database, const PeerAddress *address,
+				 const char *password)
 {
 	NodeIdentity identity;
 
@@ -267,11 +270,13 @@ start_connecting(const char *conninfo, const char *user, const char *database)
 	const char *encoding = is_same_database ? GetDatabaseEncodingName() : "SQL_ASCII";
 
 	/* libpq expands only the first dbname, and ignores a keyword whose value is NULL. */
-	const char *keywords[] = {"dbname", "application_name", "client_encoding", "options", "user", "dbname", NULL};
-	const char *values[] = {conninfo, NULL, encoding, fixed_settings_of_connection(), user, database, NULL};
+	const char *keywords[] = {"password", "dbname", "application_name", "client_encoding", "options", "user",
+							  "dbname", "host", "hostaddr", "port", NULL};
+	const char *values[] = {password, conninfo, NULL, encoding, fixed_settings_of_connection(), user,
+							database, address->hosts, address->addresses, address->ports, NULL};
 
 	shmem_get_identity(&identity);
-	values[1] = psprintf("pg_quorum %s admin", identity.node_id != 0 ? identity.node_name : "-");
+	values[2] = psprintf("pg_quorum %s admin", identity.node_id != 0 ? identity.node_name : "-");
 	return PQconnectStartParams(keywords, values, true);
 }
 
@@ -279,7 +284,10 @@ static PeerConnection *
 create_connection(const char *conninfo, const char *user, const char *database, const char *target)
 {
 	PeerConnection *peer = palloc0(sizeof(PeerConnection));
+	PeerAddress address = peer_address_resolve(conninfo, PEER_CONNECT_TIMEOUT_MS, must_give_up);
+	const char *password = peer_address_password(conninfo, user);
 
+	peer->lookup_failure = address.failure;
 	peer->target = pstrdup(target);
 	peer->query_timeout_ms = PEER_QUERY_TIMEOUT_MS;
 	peer->on_reset.func = close_at_reset;
@@ -290,7 +298,7 @@ create_connection(const char *conninfo, const char *user, const char *database, 
 				 errmsg("could not connect to %s", target),
 				 errdetail("There are too many open files on the local server."),
 				 errhint("Raise the server's max_files_per_process and the operating system's limit.")));
-	peer->conn = start_connecting(conninfo, user, database);
+	peer->conn = start_connecting(conninfo, user, database, &address, password);
 	if (peer->conn == NULL)
 	{
 		ReleaseExternalFD();
@@ -342,7 +350,7 @@ peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 		return LOGIN_WORKS;
 
 	/* After a timeout the attempt is still in progress, and there is nothing to read. */
-	if (PQstatus(attempt->conn) == CONNECTION_BAD)
+	if (PQstatus(attempt->conn) == CONNECTION_BAD && attempt->lookup_failure == NULL)
 	{
 		int			refusal = login_refusal(attempt->conn);
 
@@ -374,8 +382,9 @@ static const char *
 login_hint(PeerConnection *peer)
 {
 	if (PQconnectionNeedsPassword(peer->conn))
-		return psprintf("The password file of the connecting server has no line for role \"%s\" at that address. "
-						"quorum.init() and quorum.join() take the password and store it.", PQuser(peer->conn));
+		return psprintf("The connecting server has no password for role \"%s\" at that address. quorum.join() and "
+						"quorum.set_peer_password() store one, which goes to an address that is not a member's only "
+						"for a superuser or a member of quorum_peer.", PQuser(peer->conn));
 	if (PQconnectionUsedPassword(peer->conn))
 		return psprintf("Check that role \"%s\" exists there with this password, and has LOGIN and the CONNECT "
 						"privilege on database \"%s\".", PQuser(peer->conn), PQdb(peer->conn));

@@ -213,7 +213,7 @@ writer_address(void)
 
 		if (status->leader_id == 0 || status->members[i].node_id != status->leader_id)
 			continue;
-		conninfo_get_address(status->members[i].conninfo, &host, &port);
+		conninfo_address_as_values(linitial(conninfo_addresses(status->members[i].conninfo)), &host, &port);
 		text = psprintf("node \"%s\", host=%s port=%s", status->members[i].node_name, host, port);
 	}
 	pfree(status);

@@ -38,19 +38,27 @@ $n1->refuses('a transaction block', "BEGIN; SELECT quorum.init('n1', 'host=local
 $n1->sql('CREATE ROLE taken');
 $n1->refuses('a role that is no peer', "SELECT quorum.init('n1', 'host=localhost user=taken', $password)", '42710', qr/GRANT quorum_peer/);
 $n1->sql("SELECT quorum.init('n1', 'host=127.0.0.1', $password)");
-like(slurp_file($passfile), qr/\A127\.0\.0\.1:5432:\*:quorum_link:.*\nelsewhere:\*:\*:someone:kept\n\z/, 'the password file gains one line');
-is((stat $passfile)[2] & oct(777), oct(600), 'and only its owner can read it');
+is(slurp_file($passfile), "elsewhere:*:*:someone:kept\n", 'the password file stays as it is');
+is((stat $n1->data_dir . '/pg_quorum/pgsql_tmp_passwords')[2] & oct(777), oct(600), 'only its owner can read the stored password');
 
 # ---- joins that cannot succeed
 
 $n2->refuses('a mistyped password', join_call(2, q{password => 'hush'}), '08001', qr/"quorum_link" exists there with this password/);
 is($n2->sql(q{SELECT to_regrole('quorum_link')}), '', 'which is not stored');
 $n2->refuses('no password at all', q{SELECT quorum.join_cluster('n2', 'host=10.0.0.2 user=quorum_link', 'host=10.0.0.1')},
-	'08001', qr/password file .* no line for role "quorum_link"/);
+	'08001', qr/has no password for role "quorum_link"/);
 $n2->refuses('a first node with a loopback address', join_call(2), '08001', qr/"n2" cannot connect to node "n1".*127\.0\.0\.1.*alter_node/s);
 is($n1->sql('SELECT count(*) FROM quorum.nodes'), 1, 'the cluster has not changed');
-my $address = q{'host=10.0.0.1 dbname=app user=quorum_link'};
-$n1->sql("SELECT quorum.allow_peer($address); SELECT quorum.alter_node('n1', $address)");
+$n1->sql(q{SELECT quorum.alter_node('n1', 'host=10.0.0.1')});
+
+# ---- a join names all that the server lacks; an owner verifies only its own tables
+my $needed = q{CREATE ROLE shop; CREATE TYPE mood AS ENUM ('fine'); CREATE FUNCTION one() RETURNS int RETURN 1};
+$n1->sql(qq{$needed; CREATE TABLE a (id int PRIMARY KEY, m mood); CREATE TABLE b (id int PRIMARY KEY DEFAULT one());
+	ALTER TABLE b OWNER TO shop; GRANT EXECUTE ON FUNCTION quorum.verify TO shop; SELECT quorum.replicate_tables('{a, b}')});
+$n2->refuses('missing objects', join_call(2), '55000', qr/lacks function public\.one\(\), type public\.mood, role shop\./);
+$_->sql($needed) foreach $n2, $n3;
+is($n1->sql(q{SET ROLE shop; SELECT matches FROM quorum.verify('b')}), 't', 'an owner verifies its table');
+$n1->refuses('but no other', q{SET ROLE shop; SELECT quorum.verify('a')}, '42501', qr/verify table "a"/);
 
 $n2->sql(join_call(2));
 is($n1->sql('SELECT voters FROM quorum.status'), 1, 'the second node waits for the third');
@@ -85,7 +93,7 @@ is($n3->sql($state), 'app f, 500 f', 'the settings survive a crash');
 $cluster->all_show('SELECT id FROM flag', 1, 'and the node goes on applying');
 
 unlike(Shell::run($n1, 'quorumctl init --cluster 15/main -d app --name n1 --host 10.0.0.1 --independent --dry-run'),
-	qr/set up role|restart|would add/, 'quorumctl finds the role, password and settings in place');
+	qr/set up role|restart/, 'quorumctl finds the role and the settings in place');
 Shell::run($n2, 'quorumctl config -D ' . $n2->data_dir . ' quorum.lock_grace_period 2s');
 $cluster->all_show(q{SELECT setting FROM pg_file_settings WHERE name = 'quorum.lock_grace_period'}, '2s', 'and can manage the cluster');
 

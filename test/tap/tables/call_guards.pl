@@ -175,8 +175,7 @@ $outsider->sql(q{ALTER ROLE quorum_link PASSWORD 'right'});
 my $init = "SELECT quorum.init('n3', '$address passfile=" . $outsider->basedir . '/pgpass';
 Guards::check($outsider,
 	[ "a peer role's wrong password", "$init', 'wrong')", '28P01', qr/has another password/ ],
-	[ 'a second line for the password file', "$init user=new', E'a\\n*:*:*:*:b')", '22023', qr/line break/ ],
-	[ 'a password for all roles', "$init user=*', 'new')", '22023', qr/or be "\*"/ ],
+	[ 'a password of two lines', "$init user=new', E'a\\n*:*:*:*:b')", '22023', qr/line break/ ],
 	[ 'a join with another table of that name', "CREATE TABLE t (id int PRIMARY KEY, v int); $join", '55000', qr/local table "public.t"/ ],
 	[ 'a join with rows of its own', "ALTER TABLE t ALTER v TYPE text; INSERT INTO t VALUES (7); $join", '55000', qr/overwrite/ ],
 	[ 'a join with a schema of its own', "DROP TABLE t; CREATE SCHEMA shared CREATE TABLE mine (); $join", '55000', qr/local schema "shared"/ ]);

@@ -2,12 +2,16 @@
  * resolve.h
  *	  Resolves the host name in a peer's connection string without blocking.
  *
- * Process: consensus worker.
+ * Process: consensus worker; resolve_host() is for all others.
  */
 #ifndef QUORUM_RESOLVE_H
 #define QUORUM_RESOLVE_H
 
 #include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+#include "base/util/wait.h"
 
 #define RESOLVED_HOST_BYTES 256
 #define RESOLVED_ADDRESS_BYTES 64
@@ -59,5 +63,14 @@ extern void resolver_note_good(Resolver *resolver, const char *address);
 
 /* Records that the attempt failed on all addresses, or timed out before it had tried them all. */
 extern void resolver_note_bad(Resolver *resolver);
+
+/* False for a numeric address or a socket, and for every name if they are left to libpq. */
+extern bool resolver_takes(const char *host);
+
+/*
+ * Returns the addresses of such a name as strings, or NIL with the reason in *why.  The wait ends at
+ * an interrupt, at the deadline, or once must_give_up() holds, unless that is NULL.
+ */
+extern List *resolve_host(const char *host, Deadline deadline, bool (*must_give_up) (void), char **why);
 
 #endif							/* QUORUM_RESOLVE_H */

@@ -4,7 +4,7 @@
  *
  * Process: consensus worker, which must never wait.  libpq would block for as long as a name server
  * does not respond.  So names are resolved in a thread of the C library (getaddrinfo_a), which
- * blocks all signals and runs no PostgreSQL code.
+ * blocks all signals and runs no PostgreSQL code.  Backends do the same, so that they can be canceled.
  *
  * Each connection attempt resolves the name again, since the peer may have moved.  It waits briefly
  * for the result, and then falls back on the addresses already known.  The last working address of
@@ -14,7 +14,7 @@
  * A request in progress cannot be canceled.  So it is malloc'd, and freed only when the library has
  * finished with it.
  *
- * Lists of hosts are left to libpq, as are all names if the C library lacks getaddrinfo_a.
+ * A link leaves a list of hosts to libpq, and all names if the C library lacks getaddrinfo_a.
  *
  * Locks: none.
  */
@@ -24,16 +24,18 @@
 #include <netdb.h>
 #include <unistd.h>
 
-#include "libpq-fe.h"
 #include "storage/fd.h"
 
+#include "base/node/resolve.h"
 #include "base/node/shmem.h"
-#include "consensus/transport/resolve.h"
+#include "base/util/conninfo.h"
 
 #define ADDRESSES_PATH QUORUM_DIRECTORY "/addresses"
 #define ADDRESSES_TEMPORARY_PATH QUORUM_DIRECTORY "/addresses.tmp"
 
 #define TIMEOUT_US (250 * INT64CONST(1000))
+
+#define POLL_MS 2
 
 #define KNOWN_NAMES (2 * QUORUM_MAX_MEMBERS)
 
@@ -319,32 +321,33 @@ can_resolve(void)
 
 #endif
 
-void
-resolver_set_conninfo(Resolver *resolver, const char *conninfo)
+bool
+resolver_takes(const char *host)
 {
-	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-	const char *host = NULL;
-	const char *address = NULL;
-	const KnownName *known;
+	return can_resolve() && host[0] != '\0' && strlen(host) < RESOLVED_HOST_BYTES &&
+		strpbrk(host, ",/@ \t\n") == NULL && !is_address(host);
+}
+
+static void
+set_host(Resolver *resolver, const char *host)
+{
+	const KnownName *known = host[0] != '\0' ? find_known(host) : NULL;
 
 	resolver_forget(resolver);
 	memset(resolver, 0, sizeof(*resolver));
-	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
-	{
-		if (strcmp(option->keyword, "host") == 0)
-			host = option->val;
-		else if (strcmp(option->keyword, "hostaddr") == 0)
-			address = option->val;
-	}
-
-	/* Resolve only a single host name: not a list, a socket path or a numeric address. */
-	if (can_resolve() && host != NULL && host[0] != '\0' && (address == NULL || address[0] == '\0') &&
-		strlen(host) < sizeof(resolver->host) && strpbrk(host, ",/@ \t\n") == NULL && !is_address(host))
-		strlcpy(resolver->host, host, sizeof(resolver->host));
-	PQconninfoFree(options);
-	known = resolver->host[0] != '\0' ? find_known(resolver->host) : NULL;
+	strlcpy(resolver->host, host, sizeof(resolver->host));
 	if (known != NULL)
 		add_address(resolver, known->address);
+}
+
+void
+resolver_set_conninfo(Resolver *resolver, const char *conninfo)
+{
+	List	   *addresses = conninfo_addresses(conninfo);
+	const ConninfoAddress *first = linitial(addresses);
+	bool		is_one_name = list_length(addresses) == 1 && first->hostaddr[0] == '\0' && resolver_takes(first->host);
+
+	set_host(resolver, is_one_name ? first->host : "");
 }
 
 ResolverState
@@ -369,4 +372,26 @@ resolver_run(Resolver *resolver, int64 now_us, char *why, size_t why_size)
 		return RESOLVER_READY;
 	snprintf(why, why_size, "could not translate host name \"%s\" to address: %s", resolver->host, gai_strerror(error));
 	return RESOLVER_FAILED;
+}
+
+List *
+resolve_host(const char *host, Deadline deadline, bool (*must_give_up) (void), char **why)
+{
+	/* Static, so that the next call abandons a lookup that an error has left behind. */
+	static Resolver resolver;
+	char		reason[RESOLVED_HOST_BYTES * 2];
+	ResolverState state;
+	List	   *addresses = NIL;
+
+	known_count = -1;			/* the consensus worker may have found other addresses since */
+	set_host(&resolver, host);
+	while ((state = resolver_run(&resolver, monotonic_us(), reason, sizeof(reason))) == RESOLVER_WAITS)
+		if ((must_give_up != NULL && must_give_up()) || !wait_until(deadline, POLL_MS, WAIT_OTHER_NODE))
+			break;
+	if (state != RESOLVER_READY)
+		*why = state == RESOLVER_FAILED ? pstrdup(reason) :
+			psprintf("could not translate host name \"%s\" to address: no name server answers", host);
+	for (uint32 i = 0; i < resolver.address_count; i++)
+		addresses = lappend(addresses, pstrdup(resolver.addresses[i]));
+	return addresses;
 }
