@@ -77,6 +77,12 @@ database_state_publish_at_commit(void)
 	may_have_changed = in_home_database();
 }
 
+bool
+database_state_is_changing(void)
+{
+	return may_have_changed && read_catalogs() != database_state();
+}
+
 /* The locks of the transaction are released after XACT_EVENT_COMMIT. */
 pg_attribute_hot void
 database_state_xact(XactEvent event)

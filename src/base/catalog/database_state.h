@@ -49,6 +49,9 @@ extern void database_state_initialize(void);
 /* The current transaction may have changed the state. */
 extern void database_state_publish_at_commit(void);
 
+/* Will this transaction publish another state? */
+extern bool database_state_is_changing(void);
+
 extern const SharedArea database_state_area;
 
 /* Called by hooks.c at the events of each transaction. */

@@ -165,5 +165,6 @@ extern void secrets_word_message(ErrorData *error);
 
 extern void validity_xact(XactEvent event);
 extern void commit_gate_xact(XactEvent event);
+extern void commit_gate_last_xact(XactEvent event);
 
 #endif							/* QUORUM_HOOK_CALL_H */

@@ -9,12 +9,22 @@
 
 #include "storage/lock.h"
 
+#include "base/util/shared_area.h"
+
 typedef struct Blocker
 {
 	int			pid;
 	VirtualTransactionId vxid;	/* invalid: none */
 	int			member_pid;		/* the process itself, if pid is the leader of its lock group */
 } Blocker;
+
+extern const SharedArea lock_blockers_area;
+
+/*
+ * This process is preparing its transaction, and will end it too.  Until the next call, it counts as the
+ * holder of that transaction's locks.
+ */
+extern void lock_blockers_stand_for(LocalTransactionId transaction);
 
 /* Invalid if there is no such process.  A prepared transaction has none, and its pid is 0. */
 extern VirtualTransactionId transaction_of(int pid);

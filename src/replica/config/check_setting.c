@@ -311,7 +311,7 @@ needed_slots(List *settings)
 static int
 needed_prepared_transactions(List *settings)
 {
-	return query_number("SELECT count(*) FROM pg_prepared_xacts");
+	return query_number("SELECT count(*) FROM pg_prepared_xacts WHERE NOT starts_with(gid, 'pg_quorum.')");
 }
 
 static int

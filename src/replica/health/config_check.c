@@ -167,8 +167,9 @@ read_files(void)
 	{
 		const DigestItem *item = &digest_items[i];
 
+		/* As SHOW has it: the variable of max_prepared_transactions includes our own places. */
 		if (item->kind == PROBLEM_LIMIT_IS_LOWER)
-			digest.values[i] = (uint32) pg_strtoint32(GetConfigOption(item->name, false, false)) /
+			digest.values[i] = (uint32) pg_strtoint32(GetConfigOptionByName(item->name, NULL, false)) /
 				config_digest_limit_unit(item->name);
 		else if (strcmp(item->name, "TimeZone") == 0)
 			digest.values[i] = time_zone_checksum();

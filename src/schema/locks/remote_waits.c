@@ -19,6 +19,7 @@
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/lock_blockers.h"
 #include "schema/locks/remote_waits.h"
 
 /* Sub-IDs that PostgreSQL itself never locks. */
@@ -106,9 +107,16 @@ add_blockers(List *pids)
 	{
 		Datum		waiter = Int32GetDatum(list_nth_int(pids, next));
 		ArrayType  *blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, waiter));
+		Blocker    *direct;
+		int			count;
 
 		for (int i = 0; i < ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)); i++)
 			pids = list_append_unique_int(pids, ((int32 *) ARR_DATA_PTR(blockers))[i]);
+
+		/* That function shows 0 for a mixed transaction that is committing. */
+		direct = find_blockers(list_nth_int(pids, next), &count);
+		for (int i = 0; i < count; i++)
+			pids = list_append_unique_int(pids, direct[i].pid);
 	}
 	return pids;
 }

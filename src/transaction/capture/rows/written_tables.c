@@ -15,9 +15,7 @@
 #include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_enum.h"
 #include "catalog/pg_namespace.h"
-#include "catalog/pg_statistic.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
@@ -339,43 +337,4 @@ capture_wrote_local_tables(void)
 		if (has_written(written) && is_local_table(written_relid(written)))
 			return true;
 	return false;
-}
-
-/* ---- what would be lost if another process applied the transaction? ---- */
-
-/* In a replicated database, unlogged tables are emptied by the failover that would follow. */
-static bool
-holds_local_rows(Oid relid)
-{
-	return get_rel_relkind(relid) == RELKIND_RELATION &&
-		(get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT ||
-		 (get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED && !database_is_replicated()));
-}
-
-LocalChanges
-written_local_changes(void)
-{
-	bool		wrote_catalogs = false;
-	bool		may_be_explained = capture_changes_schema() || capture_truncates() ||
-		(MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0;
-
-	FOREACH_WRITTEN(written)
-	{
-		Oid			relid = written_relid(written);
-
-		if (!has_written(written) || relid == StatisticRelationId || replicated_table_by_relid(relid) != NULL)
-			continue;
-		if (IsCatalogRelationOid(relid))
-		{
-			wrote_catalogs = true;
-			may_be_explained |= relid == EnumRelationId;	/* labels have an operation of their own */
-		}
-		else if (get_rel_namespace(relid) == get_namespace_oid("quorum", true))
-			may_be_explained = true;	/* a table is being marked or unmarked */
-		else if (holds_local_rows(relid))
-			return LOCAL_CHANGES_CERTAIN;
-	}
-	if (!wrote_catalogs || database_is_replicated())
-		return LOCAL_CHANGES_NONE;
-	return may_be_explained ? LOCAL_CHANGES_POSSIBLE : LOCAL_CHANGES_CERTAIN;
 }

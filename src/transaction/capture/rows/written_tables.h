@@ -64,16 +64,6 @@ extern bool written_counts_are_reliable(void);
  */
 extern void check_no_uncaptured_writes(bool rows_are_captured);
 
-/* Has the transaction changed something that its log entry could not bring back? */
-typedef enum LocalChanges
-{
-	LOCAL_CHANGES_NONE,
-	LOCAL_CHANGES_POSSIBLE,		/* catalog rows, which may be those of replicated or temporary objects */
-	LOCAL_CHANGES_CERTAIN
-} LocalChanges;
-
-extern LocalChanges written_local_changes(void);
-
 extern void written_tables_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);
 
 /* Call in _PG_init. */
