@@ -248,12 +248,34 @@ log_in(const List *earlier, bool for_our_table)
 	return calls;
 }
 
+static void
+report_absent_member(const PeerCall *call, Oid old_table)
+{
+	const char *reason = call->peer != NULL ? "The node is starting, copying the tables, or not applying the log." :
+		call->why_not != NULL ? call->why_not : MEMBER_IS_SILENT;
+
+	if (OidIsValid(old_table))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("node \"%s\" cannot be reached, and may be using its own copy of table \"%s\"",
+						call->member->node_name, get_rel_name(old_table)),
+				 errdetail_internal("%s", reason),
+				 errhint("Retry when the node is back, or remove it. A new table can be marked in the "
+						 "transaction that creates it.")));
+	ereport(NOTICE,
+			(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", call->member->node_name),
+			 errdetail_internal("%s", reason)));
+}
+
 /*
  * Returns the members that can be asked; the others check the tables when they apply the entry.  They
  * have applied what this node has, such as a referenced table that was marked a moment ago.
+ *
+ * All must answer if there is an old_table, one that existed before this transaction.  An absent server
+ * may well have a copy of it, and would go on reading and writing that until it had applied the marking.
  */
 static List *
-reach_members(const List *logins, bool for_our_table)
+reach_members(const List *logins, bool for_our_table, Oid old_table)
 {
 	const char *applied = psprintf(UINT64_FORMAT, turn_applied_index());
 	List	   *calls = log_in(logins, for_our_table);	/* the members may have changed during a lock wait */
@@ -268,10 +290,7 @@ reach_members(const List *logins, bool for_our_table)
 		if (call->peer != NULL && await_member(call, applied))
 			nodes = lappend(nodes, call);
 		else
-			ereport(NOTICE,
-					(errmsg("node \"%s\" cannot be reached and will receive the table when it is back", call->member->node_name),
-					 call->peer != NULL ? errdetail("The node is starting, copying the tables, or not applying the log.") :
-					 errdetail_internal("%s", call->why_not != NULL ? call->why_not : MEMBER_IS_SILENT)));
+			report_absent_member(call, old_table);
 	}
 	held_peers_query(nodes, peer_receive, "SELECT quorum.wait_for($1)", 1, &applied);
 	return nodes;
@@ -311,6 +330,7 @@ static List *
 prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 {
 	bool		for_our_table = relation_ids != NIL && is_our_table(linitial_oid(relation_ids));
+	Oid			old_table = InvalidOid;
 	List	   *logins;
 	ListCell   *cell;
 
@@ -333,13 +353,17 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 					 errmsg("table \"%s\" is suspended", RelationGetRelationName(relation)),
 					 errhint("Call quorum.resume_tables().")));
 		check_table_is_replicable(relation, relation_ids);
+
+		/* An absent server's suspended copies take no ordinary writes. */
+		if (relation->rd_createSubid == InvalidSubTransactionId && !marking->resumes && !for_our_table)
+			old_table = lfirst_oid(cell);
 		table->schema_name = get_namespace_name(RelationGetNamespace(relation));
 		table->table_name = pstrdup(RelationGetRelationName(relation));
 		table->definition = table_definition(lfirst_oid(cell));
 		relation_close(relation, NoLock);
 		marking->tables = lappend(marking->tables, table);
 	}
-	return reach_members(logins, for_our_table);
+	return reach_members(logins, for_our_table, old_table);
 }
 
 /* The table is locked, but not open: or else it could get no triggers. */

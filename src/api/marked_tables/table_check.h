@@ -56,8 +56,11 @@ extern char *tables_unmakeable_reason(List *tables, const IncomingTable **which)
 
 extern bool table_exists(const char *schema_name, const char *table_name);
 
-/* Of one that exists and is not unfit: what is other in it than in what `definition` would make here, constraints included, as a sentence; NULL if nothing is. */
-extern char *table_differs_reason(const char *schema_name, const char *table_name, const char *definition);
+/*
+ * Of one that exists and is not unfit: what is other in it than in what `definition` would make here, constraints included, as a sentence; NULL if nothing is.
+ * Without overwrite, the defaults that it would lose count too.
+ */
+extern char *table_differs_reason(const char *schema_name, const char *table_name, const char *definition, bool overwrite);
 
 /* A copy keeps its own indexes.  Why apply could not maintain one of them, as a sentence; or NULL. */
 extern char *table_unfit_index_reason(const char *schema_name, const char *table_name);

@@ -129,24 +129,29 @@ table_exists(const char *schema_name, const char *table_name)
 
 /* A copy that was begun, and is to be made anew, is of that definition. */
 static char *
-difference_as_superuser(Oid relation_id, const char *definition)
+difference_as_superuser(Oid relation_id, const char *definition, bool overwrite)
 {
 	InternalIdentity saved;
 	char	   *difference;
+	char	   *reason = NULL;
 
 	if (replicated_table_by_relid(relation_id) != NULL)
 		return NULL;
 	internal_query_run("SET LOCAL lock_timeout = '" LOCK_PATIENCE "'");
 	internal_identity_assume(&saved);
 	difference = defined_table_difference(relation_id, definition);
-	if (difference == NULL)
+	if (difference != NULL)
+		reason = psprintf("The table exists there with other constraints. %s", difference);
+	else if (!overwrite && (difference = defined_table_lost_defaults(relation_id, definition)) != NULL)
+		reason = psprintf("%s Make them equal, or give them up with overwrite => true.", difference);
+	else
 		defined_table_align(relation_id, definition); /* a name may be taken */
 	internal_identity_restore(&saved);
-	return difference;
+	return reason;
 }
 
 char *
-table_differs_reason(const char *schema_name, const char *table_name, const char *definition)
+table_differs_reason(const char *schema_name, const char *table_name, const char *definition, bool overwrite)
 {
 	Attempt		attempt;
 	char	   *volatile reason = NULL;
@@ -161,8 +166,8 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 		difference = defined_table_wrong_owner(relation_id, definition);
 		if (difference != NULL)
 			reason = psprintf("The table exists there. %s", difference);
-		else if ((difference = difference_as_superuser(relation_id, definition)) != NULL)
-			reason = psprintf("The table exists there with other constraints. %s", difference);
+		else
+			reason = difference_as_superuser(relation_id, definition, overwrite);
 		attempt_take_back(&attempt);
 	}
 	PG_CATCH();
@@ -342,7 +347,7 @@ unfit_reason(const IncomingTable *table, char **needs)
 	if (!table_exists(table->schema_name, table->table_name))
 		return try_definition(table, needs);
 	*needs = table_needs(find_table(table->schema_name, table->table_name));
-	return table_differs_reason(table->schema_name, table->table_name, table->definition);
+	return table_differs_reason(table->schema_name, table->table_name, table->definition, true);
 }
 
 Datum

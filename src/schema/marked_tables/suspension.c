@@ -231,7 +231,7 @@ suspension_leave_copies(void)
 	foreach(cell, relids)
 	{
 		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
-		referenced_rows_remember(lfirst_oid(cell), true);
+		referenced_rows_remember(lfirst_oid(cell), REFERENCES_WILL_BE_ALTERED);
 	}
 	suspended_tables_release_all();
 	foreach(cell, relids)

@@ -36,6 +36,12 @@ extern Oid	defined_table_make_in_place(Oid relid, const char *definition, int pa
 /* Like defined_table_difference(), for the defaults that defined_table_align() would replace.  Sequences do not count. */
 extern char *defined_table_other_defaults(Oid relid, const char *definition);
 
+/*
+ * Likewise, but only for the defaults and identities that this server has given the table itself.  A column
+ * without one loses nothing, and neither does a copy that a suspension or quorum.unreplicate() has left.
+ */
+extern char *defined_table_lost_defaults(Oid relid, const char *definition);
+
 /* The comparison for its owner alone; takes no lock. */
 extern char *defined_table_wrong_owner(Oid relid, const char *definition);
 

@@ -13,6 +13,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "catalog/pg_constraint.h"
+#include "commands/trigger.h"
 #include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
@@ -50,6 +51,14 @@ enum
 	OF_KEY, OF_ROW, OF_COLUMNS
 };
 
+/* Besides a change in a unique key, what makes a referenced row another one? */
+typedef enum Strictness
+{
+	ONLY_UNIQUE_KEYS,
+	ANY_CHANGE,
+	ANY_CHANGE_OR_DELETION
+} Strictness;
+
 /* The rows that one foreign key references.  The lists have attribute numbers. */
 typedef struct References
 {
@@ -61,6 +70,8 @@ typedef struct References
 	List	   *unique;			/* the columns of all unique keys */
 	uint64		count;
 	uint64	   *hashes;
+	Strictness	strictness;
+	bool		has_all_columns;
 } References;
 
 /* References, in TopTransactionContext of that transaction. */
@@ -226,9 +237,17 @@ is_local(Oid relid)
 	return replicated_table_by_relid(relid) == NULL && !relation_has_replicated_schema(relid);
 }
 
-static List *
-find_references(Oid relid, const List *ignored, bool with_all_columns)
+static bool
+is_former_copy(Oid relid)
 {
+	return relation_is_suspended(relid) || OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true));
+}
+
+static List *
+find_references(Oid relid, const List *ignored, int flags)
+{
+	bool		with_all_columns = (flags & REFERENCES_WILL_BE_ALTERED) != 0;
+	bool		is_strict = (flags & REFERENCES_WERE_ACCEPTED) == 0 && !is_former_copy(relid);
 	Relation	table = table_open(relid, NoLock);
 	List	   *found = NIL;
 	InternalIdentity saved;
@@ -248,7 +267,8 @@ find_references(Oid relid, const List *ignored, bool with_all_columns)
 		LockRelationOid(key->conrelid, AccessShareLock);
 		references = palloc(sizeof(References));
 		*references = (References) {relid, key->conrelid, qualified_name_of(key->conrelid),
-		.columns = columns_of(table, !with_all_columns), .unique = columns_of(table, true)};
+		.columns = columns_of(table, !with_all_columns), .unique = columns_of(table, true),
+		.strictness = is_strict ? ANY_CHANGE : ONLY_UNIQUE_KEYS, .has_all_columns = with_all_columns};
 		hash_old_rows(references, table, query_for(references, table, lfirst(cell)));
 		if (references->count > 0)
 			found = lappend(found, references);
@@ -264,6 +284,7 @@ typedef struct Comparison
 {
 	const References *old;
 	uint64		unchanged;
+	uint64		changed;		/* only outside the unique keys */
 	uint64		reassigned;
 } Comparison;
 
@@ -284,20 +305,29 @@ compare_row(void *context, const TableRow *row)
 	uint64		key = hash_key(row->slot, old->key);
 	const uint64 *hashes = bsearch(&key, old->hashes, old->count, width_of(old) * sizeof(uint64), compare_keys);
 	bool		is_other = false;
+	bool		is_equal = old->has_all_columns && old->strictness != ONLY_UNIQUE_KEYS;
 
 	if (hashes == NULL)
 		return true;
 	for (int i = 0; i < list_length(old->columns); i++)
 	{
 		int			column = list_nth_int(old->columns, i);
+		bool		is_unique = list_member_int(old->unique, column);
 
-		is_other |= list_member_int(old->unique, column) && hashes[OF_COLUMNS + i] != SAME_ROW &&
-			hash_column(row->slot, column) != hashes[OF_COLUMNS + i];
+		/* If the table has been altered, only the columns that are left can be compared. */
+		if ((!is_unique && !is_equal) || hashes[OF_COLUMNS + i] == SAME_ROW ||
+			TupleDescAttr(row->slot->tts_tupleDescriptor, column - 1)->attisdropped ||
+			hash_column(row->slot, column) == hashes[OF_COLUMNS + i])
+			continue;
+		is_other |= is_unique;
+		is_equal = false;
 	}
 	if (is_other)
 		comparison->reassigned++;
-	else if (hashes[OF_ROW] == row_hash(row->bytes, row->length).low)
+	else if (is_equal || hashes[OF_ROW] == row_hash(row->bytes, row->length).low)
 		comparison->unchanged++;
+	else
+		comparison->changed++;
 	return true;
 }
 
@@ -329,6 +359,10 @@ compare_with_table(References *old, ReferenceChanges *changes)
 	UnregisterSnapshot(snapshot);
 	table_close(table, NoLock);
 	add_sentence(&changes->reassigned, old, comparison.reassigned, "would get another value in another unique key");
+	if (comparison.reassigned == 0 && old->strictness == ANY_CHANGE)
+		add_sentence(&changes->reassigned, old, comparison.changed, "would get other values");
+	if (comparison.reassigned == 0 && old->strictness == ANY_CHANGE_OR_DELETION)
+		add_sentence(&changes->reassigned, old, old->count - comparison.unchanged, "would get other values, or be deleted");
 	add_sentence(&changes->changed, old, old->count - comparison.unchanged, "the cluster's rows change or delete");
 }
 
@@ -360,11 +394,14 @@ read_columns(WriteSetReader *reader, Oid relid)
 	return columns;
 }
 
-/* u32 count; for each foreign key its table's name, both lists of columns, u32 rows, and their u64 hashes. */
+/*
+ * u32 count; for each foreign key its table's name, both lists of columns, u32 rows, and their u64 hashes.
+ * Release 1.6 adds u8 is_former_copy().
+ */
 void
 referenced_rows_put(StringInfo buffer, Oid relid, const List *ignored)
 {
-	List	   *found = find_references(relid, ignored, false);
+	List	   *found = find_references(relid, ignored, 0);
 	ListCell   *cell;
 
 	pq_sendint32(buffer, list_length(found));
@@ -379,27 +416,40 @@ referenced_rows_put(StringInfo buffer, Oid relid, const List *ignored)
 		for (uint64 i = 0; i < references->count * width_of(references); i++)
 			pq_sendint64(buffer, references->hashes[i]);
 	}
+	pq_sendbyte(buffer, is_former_copy(relid));
 }
 
 ReferenceChanges
 referenced_rows_compare(WriteSetReader *reader, Oid relid)
 {
 	ReferenceChanges changes = {0};
+	List	   *received = NIL;
+	bool		is_former;
+	ListCell   *cell;
 
 	for (uint32 count = writeset_read_u32(reader); count > 0; count--)
 	{
-		References	references = {relid, InvalidOid, writeset_read_text(reader)};
+		References *references = palloc(sizeof(References));
 
-		references.key = read_columns(reader, relid);
-		references.columns = read_columns(reader, relid);
-		references.count = writeset_read_u32(reader);
-		if (references.count * width_of(&references) > reader->data.len / sizeof(uint64))
+		*references = (References) {relid, InvalidOid, writeset_read_text(reader)};
+		references->key = read_columns(reader, relid);
+		references->columns = read_columns(reader, relid);
+		references->count = writeset_read_u32(reader);
+		if (references->count * width_of(references) > reader->data.len / sizeof(uint64))
 			writeset_malformed("too many referenced rows");
-		allocate_hashes(&references);
-		for (uint64 i = 0; i < references.count * width_of(&references); i++)
-			references.hashes[i] = writeset_read_u64(reader);
-		compare_with_table(&references, &changes);
-		pfree(references.hashes);
+		allocate_hashes(references);
+		for (uint64 i = 0; i < references->count * width_of(references); i++)
+			references->hashes[i] = writeset_read_u64(reader);
+		received = lappend(received, references);
+	}
+	is_former = reader->data.cursor < reader->data.len ? writeset_read_u8(reader) != 0 : relation_is_suspended(relid);
+	foreach(cell, received)
+	{
+		References *references = lfirst(cell);
+
+		references->strictness = is_former ? ONLY_UNIQUE_KEYS : ANY_CHANGE_OR_DELETION;
+		compare_with_table(references, &changes);
+		pfree(references->hashes);
 	}
 	return changes;
 }
@@ -415,12 +465,12 @@ forget_earlier_transaction(void)
 }
 
 void
-referenced_rows_remember(Oid relid, bool will_be_altered)
+referenced_rows_remember(Oid relid, int flags)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
 
 	forget_earlier_transaction();
-	remembered = list_concat(remembered, find_references(relid, NIL, will_be_altered));
+	remembered = list_concat(remembered, find_references(relid, NIL, flags));
 	MemoryContextSwitchTo(old_context);
 }
 

@@ -2,9 +2,13 @@
  * referenced_rows.h
  *	  What happens to the rows that local foreign keys reference, when a table gets the cluster's rows.
  *
- * Servers that numbered their rows independently use the same key for different things.  A referenced
- * row counts as another one if it keeps the referenced key, but gets another value in a column of any
- * other unique key.  The local rows would then belong to somebody else, so that is refused.
+ * Servers that numbered their rows independently use the same key for different things.  The local rows
+ * would then belong to somebody else, and nothing shows which columns identify a row.  So a referenced
+ * row must not change at all.  A marking must not delete one either.  A node that was absent, or that
+ * joins, may be left with orphans.
+ *
+ * A copy that a suspension or quorum.unreplicate() has left has the cluster's own rows, which an UPDATE
+ * may have changed since.  There a row counts as another one only if it changes in a unique key.
  *
  * Process: client backends and apply workers, inside a transaction.  The caller has locked the table
  * against writes and new references.
@@ -19,14 +23,14 @@
 #include "log/entries/writeset.h"
 
 #define RENUMBER_HINT \
-	"Renumber those rows and their references on that node, or delete the references. If a row is " \
-	"the same on both sides, make its unique keys equal."
+	"Renumber those rows and their references on that node, or delete the references. If the rows " \
+	"stand for the same things on both sides, make them equal, or drop the foreign key meanwhile."
 
 /* Sentences with the referencing tables and the counts, but no values.  NULL if there are no such rows. */
 typedef struct ReferenceChanges
 {
-	char	   *reassigned;
-	char	   *changed;		/* in other columns, or deleted */
+	char	   *reassigned;		/* a reason to refuse */
+	char	   *changed;		/* in any way, or deleted */
 } ReferenceChanges;
 
 /* ---- before a marking ---- */
@@ -39,8 +43,11 @@ extern ReferenceChanges referenced_rows_compare(WriteSetReader *reader, Oid reli
 
 /* ---- when the rows are replaced ---- */
 
-/* Call before the table is emptied.  will_be_altered: it may get other unique keys. */
-extern void referenced_rows_remember(Oid relid, bool will_be_altered);
+#define REFERENCES_WILL_BE_ALTERED 1	/* the table may get other columns and unique keys */
+#define REFERENCES_WERE_ACCEPTED 2	/* by the origin of a marking; if that runs 1.5, by the unique keys alone */
+
+/* Call before the table is emptied. */
+extern void referenced_rows_remember(Oid relid, int flags);
 
 /*
  * Call in the same transaction, once the table has the cluster's rows; InvalidOid stands for all tables.

@@ -219,16 +219,17 @@ $away->stop('fast');
 damage($damaged);
 $leader = $cluster->wait_for_leader;
 $leader->sql(q{SELECT quorum.unreplicate('empty')});
-$leader->sql(q{DROP TABLE empty; CREATE TABLE empty (id bigint PRIMARY KEY, other text NOT NULL, more int)});
+$leader->sql(q{DROP TABLE empty});
 foreach my $node (grep { $_->is_awake && $_ != $leader } $cluster->nodes)
 {
 	$cluster->wait_applied($node);
 	$node->sql('DROP TABLE empty');
 }
-$leader->sql(q{SELECT quorum.replicate('empty'); INSERT INTO empty VALUES (1, 'x', 2)}, timeout => 60);
+$leader->sql(q{BEGIN; CREATE TABLE empty (id bigint PRIMARY KEY, other text NOT NULL, more int); SELECT quorum.replicate('empty'); COMMIT;
+	INSERT INTO empty VALUES (1, 'x', 2)}, timeout => 60);
 $leader->sql(q{SELECT quorum.unreplicate('"Odd Name"')});
 @tables = grep { $_ ne '"Odd Name"' } @tables;
-$leader->sql(q{CREATE TABLE late (id int PRIMARY KEY, v text); INSERT INTO late VALUES (1, 'a'); SELECT quorum.replicate('late')}, timeout => 60);
+$leader->sql(q{BEGIN; CREATE TABLE late (id int PRIMARY KEY, v text); INSERT INTO late VALUES (1, 'a'); SELECT quorum.replicate('late'); COMMIT}, timeout => 60);
 push @tables, 'late';
 $leader->sql('TRUNCATE generated; INSERT INTO generated (id, a) VALUES (1, 1)');
 $leader->sql('DELETE FROM child WHERE id > 100; DELETE FROM parent WHERE id > 400 AND id < 500');

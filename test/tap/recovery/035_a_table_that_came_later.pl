@@ -30,8 +30,7 @@ QuorumCluster::wait_until('the node to be a member', sub { -e $victim->data_dir 
 $victim->stop('fast');
 $join->finish;
 my $leader = $cluster->wait_for_leader;
-$leader->sql('CREATE TABLE late (id int PRIMARY KEY)');
-my $replicated = $leader->query(q{SELECT quorum.replicate('late')}, timeout => 60);
+my $replicated = $leader->query(q{BEGIN; CREATE TABLE late (id int PRIMARY KEY); SELECT quorum.replicate('late'); COMMIT}, timeout => 60);
 ok($replicated->{ok}, 'a table is replicated while the node is down') or BAIL_OUT($replicated->{stderr});
 $leader->sql('INSERT INTO late VALUES (1)');
 $victim->start;

@@ -49,15 +49,17 @@ $third->sql('ALTER TABLE t DROP CONSTRAINT t_b_not_null1, DROP CONSTRAINT "V nee
 $third->sql('ALTER TABLE t RENAME CONSTRAINT t_a_not_null TO a_needed');
 names_are('t', 'id:t_id_not_null a:a_needed', 'DDL can use the names');
 
-# ---- a copy that is altered to match, because its node missed a change of the unreplicated table
+# ---- a copy that is altered to match, because its node missed that the table was replaced
 
 $third->stop;
-$first->sql($_) foreach q{SELECT quorum.unreplicate('t')},
-  'ALTER TABLE t ADD c int CONSTRAINT c_needed NOT NULL, ADD d int; INSERT INTO t (a, c) VALUES (1, 1)',
-  'ALTER TABLE t RENAME CONSTRAINT a_needed TO renamed; ALTER TABLE t ADD CONSTRAINT later NOT NULL d NOT VALID';
+$first->sql(q{SELECT quorum.unreplicate('t')});
 $cluster->wait_applied($first, $second);
 $second->sql('DROP TABLE t');
-$first->replicate('t');
+$first->sql(q{BEGIN; ALTER TABLE t RENAME TO old; ALTER TABLE old RENAME CONSTRAINT t_pkey TO old_pkey;
+	CREATE TABLE t (LIKE old INCLUDING ALL); DROP TABLE old;
+	ALTER TABLE t ADD c int CONSTRAINT c_needed NOT NULL, ADD d int; INSERT INTO t (a, c) VALUES (1, 1);
+	ALTER TABLE t RENAME CONSTRAINT a_needed TO renamed; ALTER TABLE t ADD CONSTRAINT later NOT NULL d NOT VALID;
+	SELECT quorum.replicate('t'); COMMIT});
 $third->start;
 names_are('t', 'id:t_id_not_null a:renamed c:c_needed d:later?', 'an outdated copy gets the names too');
 $cluster->assert_same_digest('t');

@@ -17,7 +17,7 @@ my $page = Manual->new('docs/MARKED-TABLES.md', 'referenced_rows');
 my $stale = q{SET quorum.read_consistency = 'local';};
 my $owners = q{SELECT string_agg(name, ' ' ORDER BY name) FROM api_key JOIN users ON id = owner};
 my $problem = q{SELECT detail FROM quorum.problems WHERE node_name = 'n3' AND problem = 'copy_differs'};
-my $reassigned = qr/Table public\.api_key references 1 row of public\.users that would get another value/;
+my $reassigned = qr/Table public\.api_key references 1 row of public\.users that would get other values/;
 
 sub overwrite
 {
@@ -71,28 +71,39 @@ $n1->refuses('a key that is spelled differently, an expression, and partitions',
 	'55000', qr/node "n2": Table public\.parts references 1 row of public\."Odd"/);
 $n1->refuses('a table that stays local counts', overwrite('price'), '55000', qr/public\.offer references 1 row/);
 
+$n1->refuses('so does any other change, or a deletion', overwrite('price, offer'), '55000',
+	qr/node "n2": Table public\.sale references 2 rows of public\.price that would get other values, or be deleted/);
+$n2->sql(q{DELETE FROM sale WHERE code IN ('2', '3')});
+
 my $marking = WaitingSession->new($n1);
 $marking->run('BEGIN; SET LOCAL client_min_messages = error;' . overwrite('price, offer'));
 $n2->refuses('no new reference arises during the marking', q{SET lock_timeout = 100; INSERT INTO sale VALUES (4)},
 	'55P03', qr/lock timeout/);
 $marking->run('ROLLBACK');
-like($n1->query(overwrite('price, offer'), timeout => 120)->{stderr},
-	qr/WARNING: [^\n]*node "n2".*Table public\.sale references 2 rows of public\.price that the cluster's rows change/s,
-	'other changed and deleted rows are counted in a warning');
-$cluster->all_show('SELECT sum(cents) FROM price', 40, 'and are replaced');
+$n1->sql(overwrite('price, offer'), timeout => 120);
+$cluster->all_show('SELECT sum(cents) FROM price', 40, 'rows that nothing references are replaced');
 
-# ---- a server that is asked
-$_->sql('CREATE TABLE users (id int PRIMARY KEY, name text UNIQUE); CREATE TABLE api_key (owner int REFERENCES users)')
-  foreach $n1, $n2, $n3;
-$n1->sql(q{INSERT INTO users VALUES (1, 'admin'), (2, 'visitor')});
+$n1->sql(q{SELECT quorum.unreplicate('offer'); SELECT quorum.unreplicate('price'); UPDATE price SET cents = 20 WHERE id = 1});
+$cluster->wait_applied;
+like($n1->query(overwrite('price, offer'), timeout => 120)->{stderr},
+	qr/WARNING: [^\n]*node "n2".*Table public\.sale references 1 row of public\.price that the cluster's rows change/s,
+	'a copy that unreplicate() has left has the same rows, whatever their values');
+$cluster->all_show('SELECT sum(cents) FROM price', 50, 'so they are replaced');
+
+# ---- a server that is asked.  The table has no second unique key.
+my $users = 'CREATE TABLE users (id int PRIMARY KEY, name text); CREATE TABLE api_key (owner int REFERENCES users);';
+my $mark_users = "BEGIN; $users INSERT INTO users VALUES (1, 'admin'), (2, 'visitor');" . overwrite('users') . '; COMMIT';
+$_->sql($users) foreach $n2, $n3;
 $n2->sql(q{INSERT INTO users VALUES (1, 'guest'); INSERT INTO api_key VALUES (1)});
 $n3->sql(q{INSERT INTO users VALUES (1, 'visitor'); INSERT INTO api_key VALUES (1)});
 $cluster->switch_over($n1);
 $n3->stop;
-$n1->refuses('overwrite does not reassign a row', overwrite('users'), '55000', qr/node "n2": $reassigned.*Renumber/s);
+$n1->refuses('overwrite does not reassign a row', $mark_users, '55000', qr/node "n2": $reassigned.*Renumber/s);
+$n1->sql($users);
 my $commands = $page->block(qr/renumbered/) =~ s/-h 10\.0\.0\.(\d)/'-d "' . $cluster->node("n$1")->connstr('postgres') . '"'/ger;
 ok(IPC::Run::run([ 'sh', '-ec', $commands ], '>', \my $output), q{the manual's commands renumber the rows});
-$n1->sql(overwrite('users'), timeout => 120);
+is($n1->sql('TABLE users'), '1000001|guest', 'and copy them');
+$n1->sql($mark_users =~ s/BEGIN;/BEGIN; DROP TABLE users, api_key;/r =~ s/\(2, 'visitor'\)/$&, (1000001, 'guest')/r, timeout => 120);
 $cluster->wait_applied;
 is($n2->sql($owners), 'guest', 'then the local row keeps its owner');
 
@@ -139,7 +150,7 @@ like(
 $cluster->switch_over($n3);
 $n1->stop;
 $n3->sql(q{INSERT INTO users VALUES (4, 'lost'); INSERT INTO api_key VALUES (4)});
-$n3->sql('ALTER TABLE users DROP CONSTRAINT users_name_key', timeout => 120);
+$n3->sql('ALTER TABLE users ADD note text', timeout => 120);
 $_->stop foreach $n2, $n3;
 $n1->start;
 QuorumCluster::wait_until('the recovery', sub { $n1->query('SELECT quorum.force_new_cluster(accept_data_loss => true)')->{ok} });

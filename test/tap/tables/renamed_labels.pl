@@ -37,7 +37,7 @@ $cluster->wait_applied;
 $follower->sql('CREATE TABLE blocker (id int PRIMARY KEY); INSERT INTO blocker VALUES (1)');
 $follower->stop;
 $leader->sql($_)
-  foreach q{CREATE TABLE blocker (id int PRIMARY KEY); INSERT INTO blocker VALUES (2); SELECT quorum.replicate('blocker')},
+  foreach q{BEGIN; CREATE TABLE blocker (id int PRIMARY KEY); INSERT INTO blocker VALUES (2); SELECT quorum.replicate('blocker'); COMMIT},
   q{ALTER TABLE plan ALTER t SET DEFAULT 'pro'}, q{ALTER TYPE tier RENAME VALUE 'pro' TO 'legacy'},
   q{ALTER TYPE tier ADD VALUE 'pro'}, q{ALTER TYPE tier ADD VALUE 'trial' BEFORE 'free'},
   q{ALTER TYPE tier RENAME VALUE 'trial' TO 'demo'}, q{ALTER TABLE plan ADD next tier DEFAULT 'pro'},
