@@ -169,6 +169,27 @@ COMMENT ON FUNCTION quorum.join_cluster(text, text, text, bool, bool) IS
 	'joins this server to the cluster at via, and waits until it has caught up; overwrite '
 	'replaces its rows in replicated tables with the cluster''s';
 
+/* ---- a region's failover, and the peers' password ---- */
+
+CREATE FUNCTION quorum.replace_node(
+	node_name text, conninfo text, via text, password text, as_voter bool DEFAULT true)
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_replace_node' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.replace_node(text, text, text, text, bool) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.replace_node(text, text, text, text, bool) IS
+	'makes this promoted standby or restored backup the member of that name, in the place of its '
+	'old server; can be repeated';
+
+CREATE FUNCTION quorum.set_peer_password(password text, role_name text DEFAULT NULL) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_set_peer_password' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.set_peer_password(text, text) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.set_peer_password(text, text) IS
+	'stores the password with which this node logs in to the others; sets up the role if it is a '
+	'new one';
+
+COMMENT ON FUNCTION quorum.allow_peer(text) IS
+	'internal: lets this server use its own password for the role that a joining node names';
+
 /* ---- superseded functions ---- */
 
 CREATE OR REPLACE FUNCTION quorum.record_slots(report jsonb) RETURNS void

@@ -40,4 +40,4 @@ CREATE FUNCTION quorum.allow_peer(conninfo text) RETURNS void
 REVOKE ALL ON FUNCTION quorum.allow_peer(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.allow_peer(text) TO quorum_peer;
 COMMENT ON FUNCTION quorum.allow_peer(text) IS
-	'adds another node''s address to this server''s password file, with the peer role''s password';
+	'internal: lets this server use its own password for the role that a joining node names';

@@ -7,7 +7,7 @@
  * the peer role.  quorum_peer gains nothing by that, since it may send consensus messages anyway.
  */
 
-/* These two also set up the peer role, its password and the settings, and so are for superusers. */
+/* These four also set up the peer role, its password and the settings, and so are for superusers. */
 CREATE FUNCTION quorum.init(node_name text, conninfo text, password text, writes text DEFAULT 'any')
 	RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_init' LANGUAGE C VOLATILE;
@@ -24,6 +24,22 @@ REVOKE ALL ON FUNCTION quorum.join(text, text, text, text, bool, bool) FROM PUBL
 COMMENT ON FUNCTION quorum.join(text, text, text, text, bool, bool) IS
 	'joins this server to the cluster at via, whose nodes log in with this password; overwrite '
 	'replaces its rows in replicated tables with the cluster''s';
+
+CREATE FUNCTION quorum.replace_node(
+	node_name text, conninfo text, via text, password text, as_voter bool DEFAULT true)
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_replace_node' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.replace_node(text, text, text, text, bool) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.replace_node(text, text, text, text, bool) IS
+	'makes this promoted standby or restored backup the member of that name, in the place of its '
+	'old server; can be repeated';
+
+CREATE FUNCTION quorum.set_peer_password(password text, role_name text DEFAULT NULL) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_set_peer_password' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.set_peer_password(text, text) FROM PUBLIC;
+COMMENT ON FUNCTION quorum.set_peer_password(text, text) IS
+	'stores the password with which this node logs in to the others; sets up the role if it is a '
+	'new one';
 
 CREATE FUNCTION quorum.wants_vote() RETURNS boolean
 	AS 'MODULE_PATHNAME', 'quorum_wants_vote' LANGUAGE C VOLATILE;

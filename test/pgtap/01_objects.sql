@@ -20,7 +20,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'local_data', 'node_identity',
 	'replicate_tables', 'check_marking', 'suspend_tables', 'resume_tables',
 	'login_files',
-	'init', 'join', 'allow_peer', 'wants_vote',
+	'init', 'join', 'replace_node', 'set_peer_password', 'allow_peer', 'wants_vote',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',

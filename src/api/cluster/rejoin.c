@@ -314,6 +314,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	refuse_suspended_tables(leader);
 	renames = missed_renames(leader);
 	has_same_history = shares_history_with(leader);
+	peer_address_remember_members();
 	remove_predecessors(leader, node_name, conninfo);
 	inherited_logins_disable(leader, node_name, conninfo);	/* after leaving, nothing shows that this is a copy */
 	peer_close(leader);
@@ -325,7 +326,6 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 		names = lappend(names, qualified_name_of(((FormerCopy *) lfirst(cell))->relid));
 	if (suspended_tables_exist())	/* since the first check */
 		suspension_refuse_rejoin();
-	peer_address_remember_members();
 	leave_to_rejoin();
 	foreach(cell, renames)
 		internal_query_run(lfirst(cell));
