@@ -296,3 +296,33 @@ REVOKE ALL ON FUNCTION quorum.wants_vote() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION quorum.wants_vote() TO quorum_peer;
 COMMENT ON FUNCTION quorum.wants_vote() IS
 	'internal: whether this node has joined to become a voter once there are three nodes';
+
+/* ---- prepared transactions in doubt ---- */
+
+CREATE TABLE quorum.early_commit
+(
+	number    bigint PRIMARY KEY,
+	log_index bigint NOT NULL
+);
+REVOKE ALL ON quorum.early_commit FROM PUBLIC;
+COMMENT ON TABLE quorum.early_commit IS
+	'internal: prepared transactions that were committed before the position has reached their '
+	'entries; never write to it';
+COMMENT ON COLUMN quorum.early_commit.number IS 'the random number in its name and in its entry';
+COMMENT ON COLUMN quorum.early_commit.log_index IS 'of its entry; 0 if that is not known';
+
+CREATE FUNCTION quorum.commit_verdict(cluster_id bigint, origin bigint, number bigint, after_index bigint)
+	RETURNS bigint
+	AS 'MODULE_PATHNAME', 'quorum_commit_verdict' LANGUAGE C VOLATILE STRICT;
+REVOKE ALL ON FUNCTION quorum.commit_verdict(bigint, bigint, bigint, bigint) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.commit_verdict(bigint, bigint, bigint, bigint) TO quorum_peer, quorum_admin;
+COMMENT ON FUNCTION quorum.commit_verdict(bigint, bigint, bigint, bigint) IS
+	'internal: the log index at which a prepared transaction took effect, 0 if it never will, or '
+	'NULL if that is not known; an undecided transaction is canceled';
+
+CREATE FUNCTION quorum.end_commit_in_doubt(name text, commit bool) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_end_commit_in_doubt' LANGUAGE C VOLATILE STRICT;
+REVOKE ALL ON FUNCTION quorum.end_commit_in_doubt(text, bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.end_commit_in_doubt(text, bool) TO quorum_admin;
+COMMENT ON FUNCTION quorum.end_commit_in_doubt(text, bool) IS
+	'commits or rolls back a prepared transaction of this server whose outcome no member can tell';

@@ -8,7 +8,7 @@ SELECT has_role('quorum_admin');
 SELECT has_role('quorum_peer');
 SELECT has_role('quorum_client');
 
-SELECT tables_are('quorum', ARRAY['service_dump', 'position', 'position_ring', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
+SELECT tables_are('quorum', ARRAY['service_dump', 'position', 'position_ring', 'early_commit', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl',
 	'suspended_table', 'suspended_key', 'upgraded_table']);
 SELECT views_are('quorum', ARRAY['service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',
@@ -25,7 +25,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',
 	'check_setting', 'file_settings', 'set_server_setting', 'set_login_rule', 'check_config', 'request_config',
-	'wait_for', 'last_commit_index', 'outcome',
+	'wait_for', 'last_commit_index', 'outcome', 'commit_verdict', 'end_commit_in_doubt',
 	'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows',
 	'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',
 	'set_writes', 'request_writes', 'is_writer', 'is_ready', 'connection_string', 'skip_entry', 'resync', 'notify', 'publication_tables', 'emit_message', 'xact_status',

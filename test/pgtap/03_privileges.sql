@@ -25,7 +25,7 @@ SELECT is_empty(
 SELECT schema_privs_are('quorum', 'tap_nobody', ARRAY['USAGE'], 'PUBLIC may not create anything in the schema');
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_peer')$$,
 	ARRAY['check_dump_access', 'dump_services', 'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'peer_stream', 'check_replicate', 'table_shape', 'instance_id',
-		  'check_marking', 'login_files', 'node_identity',
+		  'check_marking', 'login_files', 'node_identity', 'commit_verdict',
 		  'request_removal', 'request_transfer', 'request_writes', 'request_address', 'try_link', 'allow_peer', 'wants_vote', 'check_config', 'request_config', 'request_voters', 'request_log_hold', 'record_slots', 'log_state', 'send_tables', 'send_sums', 'send_rows', 'send_view', 'send_large_objects', 'large_object_checksum', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows', 'definition_lines', 'row_hashes', 'hold_schemas', 'schema_scripts', 'hold_tables'],
 	'quorum_peer streams and checks, and passes on to the leader what an admin asked another node for');
 SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['service_dump', 'service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'snapshot_progress', 'token_memory', 'log_holds', 'problems', 'health', 'databases', 'slots', 'capture_status', 'table_ddl'],
@@ -34,7 +34,7 @@ SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 	ARRAY['check_dump_access', 'dump_services', 'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
 		  'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership', 'set_writes', 'request_removal', 'request_transfer', 'request_writes', 'alter_node', 'create_cluster_from_backup', 'request_address',
 		  'rejoin_cluster', 'release_server', 'hold_definition', 'table_past', 'replicate_tables', 'suspend_tables', 'resume_tables', 'node_identity',
-		  'promote_nodes', 'demote_node', 'request_voters', 'check_setting',
+		  'promote_nodes', 'demote_node', 'request_voters', 'check_setting', 'commit_verdict', 'end_commit_in_doubt',
 		  'drop_slot', 'advance_slot', 'wal_free_bytes', 'hold_log', 'release_log', 'log_lineage', 'log_state',
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',
 		  'adopt_database', 'adoption_check', 'replicate_instance', 'replicate_schema', 'unreplicate_schema', 'replicate_database', 'unreplicate_database'], 'quorum_admin changes the cluster');

@@ -24,11 +24,13 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "api/cluster/commits_in_doubt.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/set_writes.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/util/internal_query.h"
+#include "ipc/positions/early_commits.h"
 #include "transaction/remote/node_check.h"
 
 /*
@@ -114,6 +116,8 @@ quorum_create_cluster_from_backup(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a backup of a replicated instance needs single-primary mode"),
 				 errhint("Call the function with writes => 'leader'.")));
+	commits_in_doubt_roll_back();
+	early_commits_forget();
 	create_first_node(node_name, conninfo, first_log_index());
 	if (writes != WRITES_ANY)
 		set_writes(writes);

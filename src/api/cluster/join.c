@@ -23,6 +23,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/commits_in_doubt.h"
 #include "api/cluster/inherited_logins.h"
 #include "api/cluster/join.h"
 #include "api/cluster/join_check.h"
@@ -509,6 +510,8 @@ join_as(const char *node_name, const char *conninfo, const char *via, const Wish
 	choose_database();
 	require_workers();
 	check_leads_to_instance(conninfo, "this node", own_instance_id());
+
+	commits_in_doubt_settle_via(via);
 
 	memset(&identity, 0, sizeof(identity));
 	strlcpy(identity.node_name, node_name, sizeof(identity.node_name));

@@ -6,7 +6,8 @@
  * are not.
  *
  * What it does, in order, and what an interruption leaves
- *	 1. removes this node by the log, unless that was done: a removed node, or a member; call it again
+ *	 1. removes this node by the log, unless that was done: a removed node, or a member; call it again.  Transactions in
+ *		doubt are settled before and after that, and once more after step 3 (commits_in_doubt.h)
  *	 2. records that the others go on (base/node/former_member.h), renames the folder with identity and journal, and deletes it if nobody may need it: a node without an identity whose tables are still
  *		marked.  They cannot be written to; call it again, and it goes on with 3
  *	 3. restarts the workers, which find no identity and wait for one
@@ -27,6 +28,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/commits_in_doubt.h"
 #include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
@@ -43,6 +45,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/wait.h"
 #include "cdc/slots/anchor.h"
+#include "ipc/positions/early_commits.h"
 #include "ipc/positions/position.h"
 #include "ipc/positions/position_ring.h"
 #include "ipc/proposals/leader_term.h"
@@ -340,6 +343,7 @@ forget_tables(void)
 	internal_query_run("DELETE FROM quorum.table_check");
 	position_reset();
 	position_ring_forget(0);
+	early_commits_forget();
 }
 
 /* The cluster's locks and queues go on without this node: here they would be handed out once more. */
@@ -381,10 +385,13 @@ leave(bool force, bool to_rejoin)
 	Departure	departure = DEPARTURE_IN_DOUBT;
 	FormerMember *record = NULL;
 	NodeIdentity identity;
+	NodeStatus *status = palloc(sizeof(NodeStatus));	/* the members to ask, also once they are forgotten */
 
 	shmem_get_identity(&identity);
 	writer_outlive_change();
 	lock_membership();
+	shmem_get_status(status);
+	commits_in_doubt_settle_with_members(status);
 	had_journal = has_identity_file();
 	if (to_rejoin)
 		record = describe_departure(true);
@@ -394,10 +401,14 @@ leave(bool force, bool to_rejoin)
 		set_journal_aside(&identity, true, record); /* the identity is all zeros if the journal cannot be read */
 	else if (had_journal)
 	{
+		bool		is_needed;
+
 		require_membership(&identity);
 		others_go_on = !is_only_member(&identity);
 		departure = others_go_on ? DEPARTURE_OTHERS_GO_ON : DEPARTURE_OF_LAST_MEMBER;
-		set_journal_aside(&identity, !leave_log(&identity), record);
+		is_needed = !leave_log(&identity);
+		commits_in_doubt_settle_with_members(status);
+		set_journal_aside(&identity, is_needed, record);
 	}
 	else if (record != NULL)
 		write_record(record);
@@ -405,6 +416,13 @@ leave(bool force, bool to_rejoin)
 	/* An earlier call may have been canceled after the consensus worker had dropped the identity. */
 	if (had_journal || identity.node_id != 0 || turn_is_initialised())
 		restart_workers();
+
+	/* Sessions that were committing until now have left their transactions in doubt. */
+	commits_in_doubt_await_backends();
+	if (departure == DEPARTURE_OF_LAST_MEMBER)
+		commits_in_doubt_roll_back();
+	else
+		commits_in_doubt_settle_with_members(status);
 
 	/* Clients that found the primary here must not go on to write to the ordinary tables. */
 	if (record != NULL && record->must_report_standby)

@@ -101,10 +101,12 @@ refuse_source_of_adoption(void)
 	}
 }
 
+/* Of users' own.  The join settles those of pg_quorum. */
 static void
 warn_of_prepared_transactions(void)
 {
-	if (internal_query_value("SELECT 1 FROM pg_prepared_xacts LIMIT 1", 0, NULL, NULL) != NULL)
+	if (internal_query_value("SELECT 1 FROM pg_prepared_xacts WHERE NOT gid ^@ 'pg_quorum.' LIMIT 1",
+							 0, NULL, NULL) != NULL)
 		ereport(WARNING,
 				(errmsg("this copy has prepared transactions"),
 				 errdetail("Ending them on the copy's source does not end them here, where they keep "
@@ -157,7 +159,12 @@ physical_copy_check_server(bool replaces_source)
 uint64
 physical_copy_position(void)
 {
-	return position_without_log(GetActiveSnapshot());
+	/* The apply worker may have committed a transaction in doubt since the statement began. */
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	uint64		position = position_without_log(snapshot);
+
+	UnregisterSnapshot(snapshot);
+	return position;
 }
 
 static void

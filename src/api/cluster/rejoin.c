@@ -28,6 +28,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
+#include "api/cluster/commits_in_doubt.h"
 #include "api/cluster/inherited_logins.h"
 #include "api/cluster/join.h"
 #include "api/cluster/leaving.h"
@@ -310,6 +311,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	EnsurePortalSnapshotExists();
 	writer_await_start();
 	writer_outlive_change();
+	commits_in_doubt_settle_via(via);
 	leader = connect_to_leader(via);
 	refuse_suspended_tables(leader);
 	renames = missed_renames(leader);

@@ -109,6 +109,17 @@ put_own_lost_state(ReturnSetInfo *result)
 	put_problems(result, identity.node_name, published.is_witness, &problems);
 }
 
+/* A server that is no running member has no report, in which this would be. */
+static void
+put_own_commits_in_doubt(ReturnSetInfo *result)
+{
+	NodeProblems problems;
+
+	node_problems_get(&problems);
+	problems.kinds &= PROBLEM_BIT(PROBLEM_COMMIT_IN_DOUBT);
+	put_problems(result, NULL, false, &problems);
+}
+
 Datum
 quorum_node_problems(PG_FUNCTION_ARGS)
 {
@@ -125,6 +136,8 @@ quorum_node_problems(PG_FUNCTION_ARGS)
 		put_detached(result);
 	if (status->member_count == 0)
 		put_own_lost_state(result);
+	if (status->member_count == 0 || shmem_node_is_out())
+		put_own_commits_in_doubt(result);
 	for (int m = 0; m < status->member_count; m++)
 	{
 		const MemberState *member = &status->members[m];

@@ -124,13 +124,93 @@ prepared_commit_finish(PreparedCommit *commit, bool is_committed)
 	prepared_commit_forget(commit);
 }
 
-/* ---- apply worker ---- */
+static bool
+has_item(bool counts_orphans)
+{
+	bool		is_found = false;
+
+	SpinLockAcquire(&prepared_commits->mutex);
+	for (int i = 0; !is_found && i < max_prepared_xacts; i++)
+		is_found = FullTransactionIdIsValid(prepared_commits->places[i].xid) &&
+			(counts_orphans || !prepared_commits->places[i].is_orphan);
+	SpinLockRelease(&prepared_commits->mutex);
+	return is_found;
+}
+
+bool
+prepared_commits_exist(void)
+{
+	return has_item(true);
+}
+
+bool
+prepared_commits_have_backends(void)
+{
+	return has_item(false);
+}
+
+/* ---- orphans ---- */
 
 bool
 prepared_commits_have_orphans(void)
 {
 	return pg_atomic_read_u32(&prepared_commits->orphan_count) != 0;
 }
+
+List *
+prepared_commits_list_undecided(void)
+{
+	List	   *undecided = NIL;
+
+	for (int i = 0; i < max_prepared_xacts; i++)
+	{
+		PreparedCommit commit;
+
+		SpinLockAcquire(&prepared_commits->mutex);
+		commit = prepared_commits->places[i];
+		SpinLockRelease(&prepared_commits->mutex);
+		if (commit.is_orphan && commit.verdict == COMMIT_UNDECIDED)
+			undecided = lappend(undecided, memcpy(palloc(sizeof(commit)), &commit, sizeof(commit)));
+	}
+	return undecided;
+}
+
+bool
+prepared_commit_decide(PreparedId id, CommitVerdict verdict, uint64 log_index)
+{
+	bool		is_decided = false;
+
+	Assert(verdict != COMMIT_UNDECIDED);
+	SpinLockAcquire(&prepared_commits->mutex);
+	for (int i = 0; !is_decided && i < max_prepared_xacts; i++)
+	{
+		PreparedCommit *commit = &prepared_commits->places[i];
+
+		is_decided = commit->is_orphan && commit->verdict == COMMIT_UNDECIDED && commit->id.number == id.number;
+		if (!is_decided)
+			continue;
+		commit->log_index = log_index;
+		pg_write_barrier();		/* the apply worker reads without the lock */
+		commit->verdict = verdict;
+	}
+	SpinLockRelease(&prepared_commits->mutex);
+	return is_decided;
+}
+
+bool
+prepared_commits_hurry(void)
+{
+	bool		has_any = false;
+
+	SpinLockAcquire(&prepared_commits->mutex);
+	for (int i = 0; i < max_prepared_xacts; i++)
+		if (prepared_commits->places[i].verdict != COMMIT_UNDECIDED)
+			prepared_commits->places[i].is_urgent = has_any = true;
+	SpinLockRelease(&prepared_commits->mutex);
+	return has_any;
+}
+
+/* ---- apply worker ---- */
 
 void
 prepared_commit_recover(const char *name)

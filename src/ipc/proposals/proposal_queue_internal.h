@@ -86,6 +86,7 @@ typedef struct ProposalQueue
 	uint64		open_index;		/* all in (applied_index, open_index] are committed, or their backends hold their locks */
 	uint64		highest_granted;
 	uint64		highest_committed;	/* by a backend */
+	uint64		early_index;	/* see turn_note_early_commit() */
 	uint64		told_index;		/* the last that a client of this node was told of, though it may be committed only later */
 	uint64		failed_index;	/* the last that its backend gave up after it was chosen, or that may be missing since a crash */
 	CommittedEntry committed[COMMITTED_ENTRIES];	/* at index % COMMITTED_ENTRIES */

@@ -9,7 +9,8 @@
  * only price is a wait, and a wait that runs out is an error.
  *
  * Why only this node's own commits can make a gap: a worker applies an entry only when all earlier
- * ones are visible, and no later entry is granted before it has finished (proposal_queue.h).
+ * ones are visible, and no later entry is granted before it has finished (proposal_queue.h).  That
+ * includes a prepared transaction that the worker commits for a lost session (early_commits.h).
  *
  * Locks: none.  Interrupts are served while waiting.
  */
@@ -79,6 +80,8 @@ last_after_gap(Snapshot snapshot, uint64 applied_index)
 	/* A gap takes two entries: one that the snapshot misses, and a later one that was granted. */
 	if (turn_highest_granted() <= applied_index + 1)
 		return 0;
+	if (turn_early_index() > applied_index)
+		return turn_early_index();
 	count = turn_list_commits(applied_index, commits);
 	if (count < 0)
 		return turn_highest_granted();	/* too many have committed since to tell */

@@ -48,6 +48,9 @@ extern void service_changes_notify(void);
 extern void service_changes_committed(uint64 index);
 extern void service_changes_forget(void);
 
+/* In place of the first, after a commit whose changes are not known to this process. */
+extern void service_changes_committed_any(uint64 index);
+
 /* Counts the commits that have changed quorum.config_item on this node. */
 extern uint32 service_changes_of_config(void);
 

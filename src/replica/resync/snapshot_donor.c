@@ -127,7 +127,9 @@ rank_of_donor(const MemberState *member, const NodeStatus *status)
 uint64
 snapshot_donor_least_index(void)
 {
-	return Max(turn_applied_index(), rows_to_keep_pending() ? rows_to_keep_index() : 0);
+	uint64		index = Max(turn_applied_index(), turn_early_index());
+
+	return Max(index, rows_to_keep_pending() ? rows_to_keep_index() : 0);
 }
 
 /* A donor's tables must also lead to where the log is held. */

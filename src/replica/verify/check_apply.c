@@ -24,6 +24,7 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/owner_privileges.h"
+#include "ipc/proposals/turn.h"
 #include "log/rows/object_names.h"
 #include "replica/verify/check_worker.h"
 #include "replica/verify/repair_file.h"
@@ -63,6 +64,13 @@ is_comparable(const ReplicatedTable *table, uint8 flags)
 	return result;
 }
 
+/* A prepared transaction was committed before its turn, so the tables are not those of this index. */
+static bool
+has_later_changes(uint64 log_index)
+{
+	return turn_early_index() > log_index;
+}
+
 static void
 begin_check(WriteSetReader *reader, uint64 table_id, uint64 log_index, uint32 origin_node)
 {
@@ -71,7 +79,7 @@ begin_check(WriteSetReader *reader, uint64 table_id, uint64 log_index, uint32 or
 
 	if (table == NULL)
 		return;
-	if (!is_comparable(table, flags) ||
+	if (!is_comparable(table, flags) || has_later_changes(log_index) ||
 		!check_job_hand_over(CHECK_JOB_SUM, log_index, table_id, table->relid, (flags & WRITESET_CHECK_GENTLY) != 0,
 							 visit_schedule_summon))
 		check_job_note_skipped(log_index, table_id);
@@ -196,7 +204,7 @@ compare_tables(WriteSetReader *reader, uint64 table_id, uint64 log_index)
 	uint64		nonce = writeset_read_u64(reader);
 	const ReplicatedTable *table = active_table(table_id);
 
-	if (table == NULL)
+	if (table == NULL || has_later_changes(log_index))
 		return;
 	if (donor_id == own_node_id() && table->quarantined_index == 0)
 		(void) check_job_hand_over(CHECK_JOB_HOLD, log_index, table_id, table->relid, false, visit_schedule_summon);

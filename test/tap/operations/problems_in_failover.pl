@@ -173,7 +173,7 @@ my @problems = (
 my @kinds = uniq grep { !/^(?:cannot_commit|other_settings_differ|too_few_workers|definitions_differ|orphaned_rows
 	|tables_suspended|not_upgraded
 	|copy_differs|local_object_blocks|table_set_aside|retention_half_used|lost_state|needs_clone|clone_refused
-	|not_archiving|stray_privileges|access_differs)$/x }
+	|commit_in_doubt|not_archiving|stray_privileges|access_differs)$/x }
   slurp_file("$ENV{TESTDIR}/src/ipc/status/node_problems.c") =~ /\[PROBLEM_\w+\] = \{\s*"(\w+)"/g;
 is_deeply([ sort map { $_->[0] } @problems ], [ sort @kinds ], 'the table has every kind of problem');
 
