@@ -689,6 +689,7 @@ sub form
 	else
 	{
 		my $writes = $self->{setup}{writes} || 'any';
+		_allow_all_addresses($first);
 		$first->sql("SELECT quorum.init($arguments, '$PASSWORD', writes => '$writes')", timeout => 120);
 		$self->{has_passwords} = 1;
 	}
@@ -715,6 +716,7 @@ sub join_node
 		$via->peer_conninfo(user => 'quorum_operator'));
 	if ($self->{has_passwords})
 	{
+		_allow_all_addresses($node);
 		$node->sql("SELECT quorum.join($arguments, password => '$PASSWORD')", timeout => 120);
 		$node->sql("SELECT quorum.promote_nodes('$name')", timeout => 120)
 		  if !$params{more_follow} && $node->status('voters') == 1;
@@ -724,6 +726,16 @@ sub join_node
 		$node->sql("SELECT quorum.join_cluster($arguments)", timeout => 120);
 	}
 	delete $node->{outside};
+	return;
+}
+
+# quorum_operator is no peer, so it may add only the addresses that the server's password file allows.
+sub _allow_all_addresses
+{
+	my ($node) = @_;
+	my $file = $ENV{PGPASSFILE} // $node->basedir . '/.pgpass';
+	PostgreSQL::Test::Utils::append_to_file($file, "*:*:*:quorum_link:$PASSWORD\n");
+	chmod(0600, $file) or die "$file: $!";
 	return;
 }
 
