@@ -49,6 +49,7 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/interleaving.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "tables/definitions/table_rules.h"
 #include "tables/rows/existing_copy.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
@@ -301,7 +302,7 @@ reach_members(const List *logins, bool for_our_table, Oid old_table)
 static char *
 table_definition(Oid relation_id)
 {
-	char	   *definition = internal_query_value("SELECT quorum.table_definition($1::regclass)", OID_PARAMETER(relation_id));
+	char	   *definition = table_definition_with_rules(relation_id);
 
 	if (definition == NULL)
 		elog(ERROR, "table %u has no definition", relation_id);

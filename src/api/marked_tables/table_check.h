@@ -17,6 +17,9 @@
  */
 extern void check_table_is_replicable(Relation relation, const List *marked);
 
+/* One of those checks: raises 0A000 if a role other than the owner has granted a privilege on the table. */
+extern void check_grantors(Oid relid);
+
 /* Raises 55000 if this transaction has created or changed the table. */
 extern void check_visible_to_others(Relation relation);
 
@@ -43,6 +46,8 @@ typedef struct IncomingTable
 	const char *shape;
 	const char *definition;
 	bool		is_outdated;	/* not missing: an older version of it is to be altered */
+	bool		is_kept;		/* not missing: an equal copy of it is to take the rules */
+	bool		may_lose_rules; /* for is_kept */
 } IncomingTable;
 
 /*

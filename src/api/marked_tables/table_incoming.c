@@ -42,6 +42,7 @@
 #include "tables/definitions/defined_table.h"
 #include "tables/definitions/table_conform.h"
 #include "tables/definitions/table_definition.h"
+#include "tables/definitions/table_rules.h"
 #include "transaction/capture/checks/index_check.h"
 #include "transaction/remote/node_check.h"
 
@@ -210,13 +211,22 @@ table_unfit_index_reason(const char *schema_name, const char *table_name)
 static void
 run_definition(const IncomingTable *table, int parts)
 {
+	Oid			relid = find_table(table->schema_name, table->table_name);
 	InternalIdentity saved;
 
 	internal_identity_assume(&saved);
-	if (!table->is_outdated)
+	if (!table->is_outdated && !table->is_kept)
 		table_definition_run(table->definition, table->schema_name, table->table_name, parts);
-	else if (parts & DEFINITION_BASE)
-		table_conform(find_table(table->schema_name, table->table_name), table->definition);
+	else if (table->is_outdated && (parts & DEFINITION_BASE) != 0)
+		table_conform(relid, table->definition);
+	else if ((parts & DEFINITION_LOCAL_PARTS) != 0 && table_definition_has_rules(table->definition))
+	{
+		bool		may_lose = table->is_outdated || table->may_lose_rules || table_is_left_copy(relid);
+
+		if (table->is_kept)
+			defined_table_align(relid, table->definition);	/* a column may get a sequence, with privileges */
+		table_rules_take(relid, table->definition, may_lose ? RULE_LOSS_IS_LOGGED : RULE_LOSS_IS_REFUSED);
+	}
 	internal_identity_restore(&saved);
 }
 
@@ -247,7 +257,12 @@ table_unmakeable_reason(const IncomingTable *table, int parts)
 		if (error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
 			ReThrowError(error);
 		if (table->is_outdated)
-			reason = error->detail != NULL ? error->detail : error->message;
+			reason = error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || error->detail == NULL ?
+				error->message : error->detail;
+		else if (table->is_kept && error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST && error->detail != NULL)
+			reason = psprintf("%s Add them to the marked table, remove them there, or pass overwrite => true.", error->detail);
+		else if (table->is_kept)
+			reason = psprintf("The table exists there, and cannot take the rules: %s.", error->message);
 		else
 			reason = psprintf("The table cannot be created there: %s.", error->message);
 	}

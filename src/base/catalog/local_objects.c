@@ -122,6 +122,15 @@ object_make_local(Oid class_id, Oid object_id)
 	CommandCounterIncrement();
 }
 
+void
+object_make_shared(Oid class_id, Oid object_id)
+{
+	ObjectAddress object = {class_id, object_id, 0};
+
+	SetSecurityLabel(&object, LOCAL_OBJECT_PROVIDER, NULL);
+	CommandCounterIncrement();
+}
+
 bool
 relation_has_cluster_label(Oid relid, const char *label)
 {

@@ -1,7 +1,8 @@
 /*
  * local_objects.h
  *	  Tracks the tables, views, sequences, indexes and schemas that were created with quorum.ddl =
- *	  'local', and so stay on this node even in a replicated schema or database.
+ *	  'local', and so stay on this node even in a replicated schema or database.  A node's own triggers on
+ *	  marked tables are tracked in the same way.
  *
  * A security label marks them.  It is dropped with the object, and is never replicated.
  *
@@ -30,6 +31,7 @@ extern void local_objects_register_provider(void);
 
 extern bool object_is_local(Oid class_id, Oid object_id);
 extern void object_make_local(Oid class_id, Oid object_id);
+extern void object_make_shared(Oid class_id, Oid object_id);
 
 /* quorum.keep_rows_local(): all nodes have the table's definition, and each has its own rows. */
 extern bool table_keeps_rows_local(Oid relid);

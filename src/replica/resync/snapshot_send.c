@@ -60,6 +60,7 @@
 #include "log/sequences/sequences.h"
 #include "replica/resync/snapshot_send_instance.h"
 #include "replica/resync/snapshot_send_internal.h"
+#include "tables/definitions/table_rules.h"
 #include "transaction/capture/effects/xid_floor.h"
 
 #define STALL_TIMEOUT_MS 60000
@@ -403,17 +404,12 @@ send_log_state(Sender *sender)
 	pfree(state);
 }
 
-static char *
-describe_table(const char *function, Oid relid)
+/* A table without columns has neither shape nor definition. */
+static void
+put_description(StringInfo frame, const char *text)
 {
-	Oid			type = OIDOID;
-	Datum		value = ObjectIdGetDatum(relid);
-	char	   *text = internal_query_value(psprintf("SELECT quorum.%s($1::pg_catalog.regclass)", function), 1, &type, &value);
-
+	writeset_put_text(frame, text != NULL ? text : "");
 	pinned_catalog_release_locks();
-
-	/* A table without columns has neither shape nor definition. */
-	return text != NULL ? text : "";
 }
 
 static void
@@ -429,11 +425,11 @@ send_table(Sender *sender, const SentTable *table)
 	pq_sendint32(&frame, table->origin_node);
 	pq_sendint64(&frame, table->activated_index);
 	pq_sendint64(&frame, table->row_count);
-	writeset_put_text(&frame, describe_table("table_shape", table->relid));
+	put_description(&frame, internal_query_value("SELECT quorum.table_shape($1)", OID_PARAMETER(table->relid)));
 
 	/* The script of a replicated schema has the definition already, and to make it is slow. */
-	writeset_put_text(&frame, schema_is_replicated(get_rel_namespace(table->relid)) ? "" :
-					  describe_table("table_definition", table->relid));
+	put_description(&frame, schema_is_replicated(get_rel_namespace(table->relid)) ? NULL :
+					table_definition_with_rules(table->relid));
 	send_frame(&sender->stream, &frame);
 }
 

@@ -28,6 +28,7 @@ typedef struct DdlStatement
 	bool		creates_table;	/* new_table_rows.h */
 	Oid			left_schema;	/* the replicated schema that an extension is moved out of */
 	List	   *labels;			/* security_labels.c */
+	List	   *functions;		/* rule_constants.c */
 	struct AlteredTable *altered;	/* ddl_rows.c */
 	List	   *prerequisites;	/* char *: statements that replicas must run first */
 	List	   *filled;			/* OIDs of the tables whose rows follow the record */

@@ -18,10 +18,10 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
 #include "base/util/error_names.h"
-#include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "log/rows/type_labels.h"
 #include "schema/marked_tables/table_history.h"
+#include "tables/definitions/table_rules.h"
 
 #define QUERY_FLAGS (SQL_AS_SUPERUSER | SQL_LATEST_SNAPSHOT)
 
@@ -109,7 +109,7 @@ table_history_store(const DdlRecord *record, uint32 origin_node)
 	{
 		row.table_id = ((DdlTable *) lfirst(cell))->table_id;
 		row.previous = table_history_version(row.table_id);
-		if (row.previous != row.change_id)	/* DROP INDEX can name two indexes of one table */
+		if (row.previous != row.change_id)	/* a statement can name two parts of one table */
 			insert_row(&row);
 	}
 }
@@ -126,7 +126,7 @@ table_history_store_marking(uint64 table_id)
 		return;
 	initStringInfo(&row.record);
 	writeset_put_table_create(&row.record, table_id, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid),
-							  internal_query_value("SELECT quorum.table_definition($1)", OID_PARAMETER(relid)));
+							  table_definition_with_rules(relid));
 	prepare_row(&row);
 	insert_row(&row);
 }
