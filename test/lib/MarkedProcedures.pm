@@ -45,6 +45,7 @@ my %procedures = (
 	'switchover' => { run => \&switch_over, changes => $ALL },
 	'upgrade' => { run => \&upgrade },
 	'miss-upgrade' => { run => \&miss_upgrade },
+	'abort-upgrade' => { run => \&abort_upgrade },
 	'swap' => { run => \&swap_names },
 	'foreign-key' => { run => \&add_foreign_key },
 	'delete-user' => { run => \&delete_user },
@@ -212,13 +213,11 @@ sub _drop_saved_rows
 
 # ---- an application's own upgrade
 
-# Returns the migration, which these servers have run.  Its random values need an overwrite.
-sub _upgrade_servers
+my $UPGRADE_SESSION = q{SET ROLE shop; SET quorum.ddl = 'local';};
+
+sub _suspend
 {
 	my ($cluster, $caller, @machines) = @_;
-	my $migration = "SET ROLE shop; SET quorum.ddl = 'local'; UPDATE account SET credit = credit + 1;
-		ALTER TABLE account ADD secret_$cluster->{changes} uuid UNIQUE DEFAULT gen_random_uuid()";
-	my $credit = $cluster->execute($caller, 'SELECT sum(credit + 1) FROM account');
 	$cluster->execute($caller, 'SELECT quorum.suspend_tables()');
 	foreach my $machine (@machines)
 	{
@@ -226,13 +225,40 @@ sub _upgrade_servers
 			grep { $_ ne 'suspended' } $cluster->look($machine, q{SELECT state FROM quorum.tables WHERE table_name = 'account'});
 		});
 		is($cluster->query($machine, 'DELETE FROM admin')->{sqlstate}, '25006', "$machine->{name} refuses writes");
-		$cluster->execute($machine, $migration);
 	}
+	return;
+}
+
+# Returns the migration, which these servers have run.  Its random values need an overwrite.
+sub _upgrade_servers
+{
+	my ($cluster, $caller, @machines) = @_;
+	my $migration = "$UPGRADE_SESSION UPDATE account SET credit = credit + 1;
+		ALTER TABLE account ADD secret_$cluster->{changes} uuid UNIQUE DEFAULT gen_random_uuid()";
+	my $credit = $cluster->execute($caller, 'SELECT sum(credit + 1) FROM account');
+	_suspend($cluster, $caller, @machines);
+	$cluster->execute($_, $migration) foreach @machines;
 	$cluster->execute($machines[0], 'SELECT quorum.resume_tables(overwrite => true)');
 	_drop_saved_rows($cluster, $_) foreach @machines;
 	is($cluster->execute($caller, 'SELECT sum(credit) FROM account'), $credit, 'the rows are converted once');
 	$cluster->accept_shared($caller);
 	return $migration;
+}
+
+# The upgrade fails on the first server, after it has destroyed values.  The marked tables must end as they began.
+sub abort_upgrade
+{
+	my ($cluster, $machine, $change) = @_;
+	my $overwrite = 'SELECT quorum.resume_tables(overwrite => true)';
+	my $caller = $change->{caller};
+	_suspend($cluster, $caller, $cluster->machines);
+	$cluster->execute($machine, "$UPGRADE_SESSION UPDATE account SET credit = -1; ALTER TABLE account ADD aborted int");
+	is($cluster->query($caller, $overwrite)->{sqlstate}, '55000', 'the tables are not resumed before the column is gone');
+	$cluster->execute($machine, "$UPGRADE_SESSION ALTER TABLE account DROP aborted");
+	is($cluster->query($machine, $overwrite)->{sqlstate}, '55000', 'nor with the rows of the only upgraded server');
+	$cluster->execute($caller, $overwrite);
+	_drop_saved_rows($cluster, $machine);
+	return $cluster->require_shared($machine);
 }
 
 sub upgrade
