@@ -19,6 +19,7 @@
 #include "base/util/compat.h"
 #include "base/util/run_sql.h"
 #include "schema/marked_tables/freeze.h"
+#include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
 
 static bool has_run_ddl = false;	/* this transaction */
@@ -57,11 +58,15 @@ freeze_utility(UtilityCall *call)
 }
 
 static void
-update_record(bool is_upgrade)
+update_record(void)
 {
 	CatalogBracket bracket;
 
-	if (is_upgrade)
+	/*
+	 * A migration may have written only local tables, such as its own history.  A write of other, marked
+	 * tables does not count: it would wait for its commit with the record locked, which apply may need.
+	 */
+	if (transaction_is_upgrade || (quorum_ddl == DDL_LOCAL && capture_is_empty()))
 		suspended_tables_note_upgrade();	/* rule 2 */
 	if (!has_run_ddl)
 		return;
@@ -73,11 +78,9 @@ update_record(bool is_upgrade)
 pg_attribute_hot void
 freeze_xact(XactEvent event)
 {
-	/* A migration may have written only local tables, such as its own history. */
-	bool		is_upgrade = transaction_is_upgrade || (quorum_ddl == DDL_LOCAL && MyBackendType == B_BACKEND);
-
-	if ((has_run_ddl || is_upgrade) && (event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
+	if ((has_run_ddl || transaction_is_upgrade || quorum_ddl == DDL_LOCAL) && MyBackendType == B_BACKEND &&
+		(event == XACT_EVENT_PRE_COMMIT || event == XACT_EVENT_PRE_PREPARE) &&
 		TransactionIdIsValid(GetTopTransactionIdIfAny()) && !XactReadOnly && any_relation_is_suspended())
-		update_record(is_upgrade);
+		update_record();
 	has_run_ddl = transaction_is_upgrade = false;
 }

@@ -135,6 +135,19 @@ my $aside = $n3->sql(q{SELECT oid::regclass FROM pg_class
 	WHERE relnamespace = ('set_aside_' || 'plan'::regclass::oid)::regnamespace ORDER BY pg_class.oid DESC LIMIT 1});
 is($n3->sql("SELECT DISTINCT price FROM $aside"), 7, 'and sets its own aside');
 
+# ---- shared migrations have followed the resumption
+$n3->sql('CREATE VIEW tariff AS SELECT price FROM plan');
+lose_n3();
+upgrade_without_n3('UPDATE plan SET price = price - 1', $resume);
+$n1->sql('ALTER TABLE plan RENAME price TO cents; ALTER TABLE plan RENAME TO offer; UPDATE offer SET cents = 3');
+$n3->start;
+n3_waits('a node waits although the table has another name by now');
+$n3->sql("$local UPDATE plan SET price = price - 1");
+$n3->sql($resume, timeout => 120);
+is($n3->sql('TABLE tariff'), 3, 'its local view follows both renames');
+$n1->sql('ALTER TABLE offer RENAME TO plan; ALTER TABLE plan RENAME cents TO price; UPDATE plan SET price = 1002');
+$cluster->wait_applied;
+
 # ---- by a resync
 my $rename = 'ALTER TABLE plan RENAME token TO secret; UPDATE plan SET price = price * 10';
 lose_n3();
