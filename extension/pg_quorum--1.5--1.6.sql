@@ -154,6 +154,28 @@ COMMENT ON COLUMN quorum.service_dump.data IS 'the other columns';
 SELECT pg_catalog.pg_extension_config_dump('quorum.service_dump',
 	'WHERE false UNION ALL SELECT kind, name, data FROM quorum.dump_services()');
 
+/* ---- foreign keys ---- */
+
+/* Written by apply, for the foreign keys of this node's own tables (src/base/catalog/referenced_tables.h). */
+CREATE TABLE quorum.doubtful_table
+(
+	relation oid NOT NULL
+);
+REVOKE ALL ON quorum.doubtful_table FROM PUBLIC;
+COMMENT ON TABLE quorum.doubtful_table IS
+	'internal: marked tables that may have lost keys which local rows reference; never write to it';
+COMMENT ON COLUMN quorum.doubtful_table.relation IS 'the marked table';
+
+/*
+ * Release 1.5 could not tell which of its pending notes should delete rows, and has left orphans besides.
+ * So no note is run, and each referenced table is searched for orphans.
+ */
+INSERT INTO quorum.doubtful_table
+	SELECT DISTINCT confrelid FROM pg_constraint
+	WHERE confrelid IN (SELECT relation FROM quorum.replicated_table)
+		AND conrelid NOT IN (SELECT relation FROM quorum.replicated_table);
+DROP TABLE quorum.removed_key;
+
 /* ---- overwrite ---- */
 
 /* No command renames a parameter, and a new function would lack the administrator's grants. */

@@ -8,7 +8,7 @@ SELECT has_role('quorum_admin');
 SELECT has_role('quorum_peer');
 SELECT has_role('quorum_client');
 
-SELECT tables_are('quorum', ARRAY['service_dump', 'position', 'position_ring', 'early_commit', 'replicated_table', 'table_check', 'check_result', 'table_health', 'removed_key',
+SELECT tables_are('quorum', ARRAY['service_dump', 'position', 'position_ring', 'early_commit', 'replicated_table', 'table_check', 'check_result', 'table_health', 'doubtful_table',
 	'lease', 'lease_keeper', 'message', 'setting', 'name_rule', 'transaction_token', 'write_mode', 'adoption', 'lineage', 'subscription', 'subscription_progress', 'subscription_copy', 'slot', 'node_slot', 'config_item', 'replicated_schema', 'table_ddl',
 	'suspended_table', 'suspended_key', 'upgraded_table']);
 SELECT views_are('quorum', ARRAY['service_rows', 'status', 'nodes', 'tables', 'stats', 'peers', 'progress', 'conflicts', 'log', 'checks', 'snapshot_progress', 'token_memory',

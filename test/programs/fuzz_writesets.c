@@ -21,6 +21,7 @@
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "log/entries/statement_end.h"
 #include "log/entries/writeset.h"
 #include "log/rows/object_names.h"
 #include "log/rows/writeset_row.h"
@@ -256,6 +257,9 @@ read_operation(WriteSetReader *reader, WriteSetOperation operation, Relation rel
 				read_texts(reader, 2);
 			for (uint32 count = writeset_read_u32(reader); count > 0; count--)
 				read_numbers(reader, "4");
+			return;
+		case WRITESET_STATEMENT_END:
+			(void) statement_end_read(reader, 0);
 			return;
 		case WRITESET_REINDEX:
 			read_numbers(reader, "14");

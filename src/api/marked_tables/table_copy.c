@@ -28,6 +28,7 @@
 #include "log/rows/table_rows.h"
 #include "log/rows/writeset_row.h"
 #include "log/sequences/interleaving.h"
+#include "schema/marked_tables/local_keys.h"
 #include "schema/marked_tables/table_history.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
@@ -182,6 +183,7 @@ table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count)
 	(void) interleaving_begin(relation_id);
 	table_history_store_marking(table_id);
 	catalog_bracket_close(&bracket);
+	local_keys_note_marking(relation_id);
 	initStringInfo(&control);
 	writeset_put_table_activate(&control, table_id, row_count);
 	capture_add_control(control.data, control.len, table_id, relation_id);

@@ -16,6 +16,8 @@
 #define ERRNAME_NOT_UPGRADED "quorum_not_upgraded"	/* the application, after a suspension */
 #define ERRNAME_OTHER_ROWS "quorum_other_rows"
 #define ERRNAME_KEYS_REASSIGNED "quorum_keys_reassigned"
+#define ERRNAME_KEY_REUSED "quorum_key_reused"	/* orphans would pass to a new row */
+#define ERRNAME_NOT_IN_ACTION "quorum_not_in_action"	/* action_guard.h */
 
 /* An argument of ereport(). */
 #define errname(name) err_generic_string(PG_DIAG_CONSTRAINT_NAME, name)

@@ -27,6 +27,7 @@ typedef struct OpenRequest
 	uint32		origin;
 	uint64		incarnation;
 	uint64		index;			/* of its latest repetition */
+	bool		is_for_keys;
 } OpenRequest;
 
 /* A streaming worker that is working on a request. */
@@ -88,9 +89,9 @@ find_request(uint64 group)
 }
 
 static void
-open_request(uint64 index, const LogItem *item, uint64 group)
+open_request(uint64 index, const LogItem *item, const ChunkHead *head)
 {
-	OpenRequest *request = find_request(group);
+	OpenRequest *request = find_request(head->group);
 
 	if (request == NULL)
 		request = find_request(0);
@@ -105,7 +106,8 @@ open_request(uint64 index, const LogItem *item, uint64 group)
 	request->origin = item->origin;
 	request->incarnation = item->incarnation;
 	request->index = index;
-	pg_atomic_write_u64(&request->group, group);
+	request->is_for_keys = (head->earlier_index & CONFIRM_IS_FOR_KEYS) != 0;
+	pg_atomic_write_u64(&request->group, head->group);
 }
 
 /* The transaction's final entry, its cancellation, or any entry after a restart of its node. */
@@ -142,7 +144,7 @@ open_requests_note_entry(uint64 index, const LogItem *item, const char *payload)
 
 		if (!closes(request, item, payload))
 			continue;
-		if (item->verdict == LOG_VERDICT_APPLY && item->incarnation == request->incarnation)
+		if (item->verdict == LOG_VERDICT_APPLY && item->incarnation == request->incarnation && !request->is_for_keys)
 			pg_atomic_write_u64(&shared->last_commit_index, index);
 		pg_atomic_write_u64(&request->group, 0);
 		has_closed = true;
@@ -150,7 +152,7 @@ open_requests_note_entry(uint64 index, const LogItem *item, const char *payload)
 	while (shared->used > 0 && pg_atomic_read_u64(&shared->requests[shared->used - 1].group) == 0)
 		shared->used--;
 	if (head.kind == CHUNK_REQUEST)
-		open_request(index, item, head.group);
+		open_request(index, item, &head);
 	return has_closed || head.kind == CHUNK_REQUEST;
 }
 

@@ -41,7 +41,7 @@ extern bool open_requests_has_confirmed(uint32 node_id, uint64 group);
 /* Safe in a signal handler. */
 extern bool open_requests_contain(uint64 group);
 
-/* The final entry of the last transaction that asked for confirmation and committed; 0: none. */
+/* The final entry of the last transaction that had DDL confirmed and committed; 0: none. */
 extern uint64 open_requests_last_commit_index(void);
 
 /* Between these calls, answers set the latch of this backend.  It should poll too. */

@@ -6,19 +6,31 @@
  * superuser say ALL of a table that has an internal trigger.  If ours are the only ones, ALL means
  * the same as USER, so the statement of any other role is run with that word.
  *
+ * On a marked table, ALL also stands for the foreign keys of other nodes' local tables.  This node may
+ * have no trigger of a key that would show it, so the capture trigger does by an argument.
+ *
  * Process: client backends, and the workers that replay their statements.  Locks: the statement's.
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/relation.h"
+#include "access/table.h"
 #include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_trigger.h"
 #include "commands/tablecmds.h"
+#include "commands/trigger.h"
 #include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/rel.h"
 
 #include "base/catalog/replicated_tables.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "schema/relations/all_triggers.h"
+#include "transaction/capture/rows/key_changes.h"
 
 static bool
 says_all(const AlterTableCmd *command)
@@ -92,6 +104,35 @@ enable_again(Oid relid, const List *names)
 	CommandCounterIncrement();
 }
 
+static void
+note_keys_disabled(Oid relid, const AlterTableStmt *statement)
+{
+	Oid			trigger = get_trigger_oid(relid, CAPTURE_TRIGGER_NAME, true);
+	int			columns[] = {Anum_pg_trigger_tgnargs, Anum_pg_trigger_tgargs};
+	bool		nulls[] = {false, false};
+	Datum		values[2];
+	bool		are_disabled = false;
+	Relation	catalog;
+	HeapTuple	tuple;
+	ListCell   *cell;
+
+	if (!OidIsValid(trigger))
+		return;
+	foreach(cell, statement->cmds)
+		if (says_all(lfirst(cell)))
+			are_disabled = lfirst_node(AlterTableCmd, cell)->subtype == AT_DisableTrigAll;
+	values[0] = Int16GetDatum(are_disabled ? 1 : 0);
+	values[1] = DirectFunctionCall1(byteain, CStringGetDatum(are_disabled ? KEYS_DISABLED_ARGUMENT "\\000" : ""));
+	CommandCounterIncrement();
+	catalog = table_open(TriggerRelationId, RowExclusiveLock);
+	tuple = heap_modify_tuple_by_cols(catalog_scan_object(TriggerRelationId, trigger, NULL), RelationGetDescr(catalog),
+									  lengthof(columns), columns, values, nulls);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+	CacheInvalidateRelcacheByRelid(relid);
+	CommandCounterIncrement();
+}
+
 void
 all_triggers_utility(UtilityCall *call)
 {
@@ -117,4 +158,6 @@ all_triggers_utility(UtilityCall *call)
 	utility_goes_on(call);
 	if (ours != NIL && superuser())
 		enable_again(relid, ours);
+	if (ours != NIL && relation_is_marked(relid))
+		note_keys_disabled(relid, statement);
 }

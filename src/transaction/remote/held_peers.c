@@ -160,6 +160,12 @@ wait_until_applied(void)
 			cache_connection(&peers[i]);
 }
 
+bool
+held_peers_exist(void)
+{
+	return holds_any;
+}
+
 void
 held_peers_release(void)
 {

@@ -47,6 +47,9 @@ extern void held_peers_query(const List *calls, PeerResult *(*receive) (PeerConn
 /* A flag for cluster_locks.c, which is cleared when the transaction on that member is lost or ends. */
 extern bool *held_peer_has_schema_lock(const MemberState *member);
 
+/* May this transaction hold locks on another node? */
+extern bool held_peers_exist(void);
+
 /* Closes this transaction's connections, which releases the locks taken through them. */
 extern void held_peers_release(void);
 

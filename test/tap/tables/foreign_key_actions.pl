@@ -1,5 +1,6 @@
-# A local foreign key to a marked table acts on other servers' deletions and updates, and on nothing else (P23).
-# The action has the privileges of the referencing table's owner (P12).
+# Tier: extra; also assertions
+# A local foreign key to a marked table acts on other servers' changes as on one server (P27), and deletes nothing else
+# (P23).  Its triggers gain no privilege (P12).  random_key_changes.pl compares the plain cases with one server.
 use strict;
 use warnings;
 use FindBin;
@@ -9,171 +10,174 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
-	conf => "quorum.min_parallel_apply_backlog = 0\nmax_prepared_transactions = 1");
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.min_parallel_apply_backlog = 0");
 my $origin = $cluster->wait_for_leader;
-my ($node) = $cluster->followers;
+my ($node, $third) = $cluster->followers;
 $origin->sql(q{
-	CREATE TABLE users (id int PRIMARY KEY, name text, since date DEFAULT '2001-02-03', n int, UNIQUE (name, since));
-	INSERT INTO users (id, name) SELECT g, 'user "' || g FROM generate_series(1, 30) AS g;
-	SELECT quorum.replicate('users')});
+	CREATE TABLE users (id int PRIMARY KEY, name text);
+	INSERT INTO users SELECT g, 'old' FROM generate_series(1, 60) AS g;
+	CREATE TABLE tally (n int PRIMARY KEY);
+	SELECT quorum.replicate_tables('{users, tally}')});
 $cluster->wait_applied;
 
-# "note" comes before "feed", and can lose its rows only after "entry" has.
+# The trigger does what the row says.
 $node->sql(q{
-	CREATE ROLE app; CREATE ROLE other; GRANT CREATE ON SCHEMA public TO app; GRANT REFERENCES ON users TO app;
+	CREATE ROLE app; CREATE ROLE web; CREATE SCHEMA shop; GRANT ALL ON SCHEMA public, shop TO app, web;
+	GRANT REFERENCES ON users TO app; GRANT ALL ON tally TO app;
+	CREATE TABLE shop.audit (line text); GRANT ALL ON shop.audit TO PUBLIC;
+	ALTER DATABASE postgres SET search_path = public, shop; ALTER ROLE web SET datestyle = German;
 	SET ROLE app;
-	CREATE TABLE note (id int PRIMARY KEY REFERENCES users ON DELETE CASCADE);
-	CREATE TABLE feed (id int PRIMARY KEY, owner int REFERENCES users ON DELETE CASCADE ON UPDATE CASCADE);
-	CREATE TABLE entry (feed int REFERENCES feed ON DELETE CASCADE, note int REFERENCES note);
-	CREATE TABLE badge (id int, since date, name varchar(20),
-		FOREIGN KEY (since, name) REFERENCES users (since, name) ON DELETE SET NULL (name) ON UPDATE CASCADE)
-		PARTITION BY LIST (id);
-	CREATE TABLE badge_rest PARTITION OF badge DEFAULT;
-	CREATE TABLE bill (payer int REFERENCES users);
-	CREATE TABLE audit (who text, escape text);
-	CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
-		BEGIN RESET ROLE; SET ROLE other; INSERT INTO audit VALUES (current_user, 'succeeded');
-		EXCEPTION WHEN OTHERS THEN INSERT INTO audit VALUES (current_user, SQLSTATE); END;
-		IF OLD.id = 20 THEN RAISE 'this feed must stay'; END IF;
-		RETURN NULL; END$$;
-	CREATE CONSTRAINT TRIGGER audit AFTER DELETE ON feed INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION audit();
-	INSERT INTO feed SELECT g, g FROM generate_series(1, 30) AS g;
-	INSERT INTO note VALUES (1); INSERT INTO entry VALUES (1, 1); INSERT INTO bill VALUES (21);
-	INSERT INTO badge VALUES (1, '2001-02-03', 'user "1'), (2, '2001-02-03', 'user "2');
-	ALTER TABLE feed ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY});
+	CREATE TABLE feed (id int PRIMARY KEY, owner int REFERENCES users ON DELETE CASCADE ON UPDATE CASCADE, statement text);
+	CREATE TABLE bill (payer int REFERENCES users DEFERRABLE INITIALLY DEFERRED);
+	CREATE FUNCTION act() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN EXECUTE coalesce(OLD.statement, ''); RETURN NULL; END$$;
+	CREATE CONSTRAINT TRIGGER act AFTER DELETE ON feed INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION act();
+	INSERT INTO feed SELECT g, g FROM generate_series(1, 60) AS g;
+	INSERT INTO bill VALUES (21), (22), (23);
+	GRANT REFERENCES ON feed TO web;
+	ALTER TABLE feed ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+	SET ROLE web;
+	CREATE TABLE note (feed int REFERENCES feed ON DELETE CASCADE, statement text);
+	CREATE TRIGGER act AFTER DELETE ON note FOR EACH ROW EXECUTE FUNCTION act()});
 
-sub settle
+sub feeds
 {
+	my (@ids) = @_;
 	$cluster->wait_applied;
-	return $node->poll_query_until('postgres', 'SELECT count(*) = 0 FROM quorum.removed_key') || die 'notes remain';
-}
-
-sub owners
-{
-	my (@feeds) = @_;
 	return $node->sql("SELECT string_agg(coalesce(owner::text, '-'), ' ' ORDER BY id)"
-		  . " FROM unnest('{@{[ join(',', @feeds) ]}}'::int[]) AS id LEFT JOIN feed USING (id)");
+		  . " FROM unnest('{@{[ join(',', @ids) ]}}'::int[]) AS id LEFT JOIN feed USING (id)");
 }
 
 sub reports
 {
-	my ($pattern, $name) = @_;
-	return ok($node->poll_query_until('postgres', qq{SELECT coalesce(max(detail), '') ~ '$pattern' FROM quorum.problems
-		WHERE problem = 'orphaned_rows' AND node_name = '$node->{_name}'}), $name);
+	my ($problem, $pattern, $name) = @_;
+	return ok($origin->poll_query_until('postgres', qq{SELECT coalesce(max(detail), '') ~ '$pattern' FROM quorum.problems
+		WHERE problem = '$problem' AND node_name = '@{[ $node->name ]}'}), $name);
 }
 
-# ---- what the transactions do
-
-$origin->sql($_) foreach 'DELETE FROM users WHERE id = 1', q{UPDATE users SET name = 'new, {name}' WHERE id = 2},
-  'DELETE FROM users WHERE id = 3; INSERT INTO users (id) VALUES (3)',
-  'UPDATE users SET id = 104 WHERE id = 4; UPDATE users SET id = 204 WHERE id = 104',
-  'UPDATE users SET id = 105 WHERE id = 5; DELETE FROM users WHERE id = 105',
-  'UPDATE users SET id = 0 WHERE id = 6; UPDATE users SET id = 6 WHERE id = 7; UPDATE users SET id = 7 WHERE id = 0',
-  'DELETE FROM users WHERE id = 8; INSERT INTO users (id) VALUES (8); UPDATE users SET id = 108 WHERE id = 8';
-settle();
-is(owners(1), '-', 'a deletion cascades, whatever the policies say');
-is($node->sql('SELECT count(*) FROM (SELECT FROM note UNION ALL SELECT FROM entry) AS rows'), 0,
-	'also if another key has to act first');
-is($node->sql('SELECT id, name, since FROM badge ORDER BY id'), "1||2001-02-03\n2|new, {name}|2001-02-03",
-	'SET NULL and ON UPDATE CASCADE work with two columns and partitions');
-is(owners(3), 3, 'a key that exists again keeps its references');
-is(owners(4, 5), '204 -', 'references follow a key that changes twice, or changes and is deleted');
-is(owners(6, 7), '7 6', 'and keys that are exchanged');
-is(owners(8), 108, 'and a key that was inserted again and then changed');
-is($node->sql('SELECT DISTINCT * FROM audit'), 'app|42501', 'a deferred trigger runs as the owner, and cannot change its role');
-
-# An open transaction holds back the oldest running ID, and delays the action.  Its subtransaction references the new row.
-$node->sql(q{CREATE TABLE post (id int, author int REFERENCES users ON UPDATE CASCADE); INSERT INTO post VALUES (1, 14)});
-my $open = WaitingSession->new($node);
-$open->run('BEGIN; SELECT FROM post FOR UPDATE; SAVEPOINT s; INSERT INTO post VALUES (2, NULL)');
-$node->sql('INSERT INTO post VALUES (3, 14), (5, 14)');
-$origin->sql('UPDATE users SET id = 114 WHERE id = 14; INSERT INTO users (id) VALUES (14)');
-$cluster->wait_applied;
-$node->sql('UPDATE post SET id = 6 WHERE id = 5');
-$open->run('INSERT INTO post VALUES (4, 14); COMMIT');
-$open->finish;
-settle();
-is($node->sql('SELECT id, author FROM post WHERE id < 5 ORDER BY id'), "1|114\n2|\n3|114\n4|14",
-	'references follow their row exactly if they were committed before its key changed');
-like(slurp_file($node->logfile), qr/WARNING: .*"post_author_fkey" may reference the wrong row.*\n.*\{14\} to \{114\}.* public\.post /,
-	'one that was updated since then cannot be told from a new one, and draws a warning');
-$node->sql('DROP TABLE post');
-
-# ---- waits and crashes
-
-$node->sql(q{BEGIN; SELECT FROM feed WHERE id = 9 FOR UPDATE; PREPARE TRANSACTION 'hold'});
-$origin->sql('DELETE FROM users WHERE id IN (9, 2)');
-ok($node->poll_query_until('postgres', 'SELECT count(name) = 0 FROM badge'), 'a locked row does not delay other tables');
-$node->stop('immediate');
-$origin->sql($_) foreach 'DELETE FROM users WHERE id = 10', 'UPDATE users SET id = 111 WHERE id = 11',
-  'INSERT INTO users (id) SELECT generate_series(1000, 4000)', 'INSERT INTO users (id) VALUES (10), (11)';
-$node->start;
-$cluster->wait_applied;
-$node->sql(q{INSERT INTO feed VALUES (31, 11)});
-is(owners(9), 9, 'the action waits for the lock');
-$node->sql(q{COMMIT PREPARED 'hold'});
-settle();
-is(owners(9, 10), '- 10', 'a note survives a crash, and a server that catches up sees that a key has come back');
-is(owners(31), 11, 'a new reference to a reused key stays with the new row');
-
-# The session's local UPDATE is rolled back, and the apply worker commits the deletion.
-if (QuorumCluster::is_long_run())
+sub while_absent
 {
-	my $leader = $cluster->wait_for_leader;
-	$leader->sql('CREATE TABLE visit (id int REFERENCES users ON DELETE CASCADE); INSERT INTO visit VALUES (12), (13)');
-	my $session = WaitingSession->new($leader);
-	$session->run('BEGIN; UPDATE visit SET id = 13; DELETE FROM users WHERE id = 12');
-	my @stopped = map { $_->process_pid(qr/quorum consensus/) } $cluster->followers;
-	kill('STOP', @stopped);
-	$session->send('COMMIT');
-	$session->wait_until_waiting($leader);
-	$leader->sql("SELECT pg_terminate_backend($session->{backend_pid}, 10000)");
-	kill('CONT', @stopped);
-	ok($leader->poll_query_until('postgres', q{SELECT count(*) = 1 FROM quorum.problems
-		WHERE problem = 'orphaned_rows' AND detail ~ 'visit'}), 'the origin reports the orphans, if the session has died');
-	is($leader->sql('SELECT count(*) FROM visit'), 2, 'and keeps the rows that the session wanted to keep');
-	$session->finish;
-	$leader->sql('DROP TABLE visit');
-	$cluster->switch_over($origin);    # the pause may have caused an election
-	settle();
+	my (@transactions) = @_;
+	$node->stop;
+	$origin->sql($_) foreach @transactions;
+	$node->start;
+	return;
 }
+
+# ---- refusals
+
+$origin->refuses('a referenced row', 'DELETE FROM users WHERE id IN (20, 21)', '23503',
+	qr/node "@{[ $node->name ]}" .* on table "bill"/);
+is(feeds(20, 21), '20 21', 'no cascade has run');
+$origin->refuses('TRUNCATE', 'TRUNCATE users', '23503', qr/truncation of table "users" violates/);
+
+# ---- triggers
+
+$node->sql(q{ALTER SYSTEM SET timezone = 'Asia/Tokyo'});
+$node->reload;
+$node->poll_query_until('postgres', q{SELECT current_setting('timezone') = 'Asia/Tokyo'});
+my $log = q{INSERT INTO audit SELECT concat_ws(' ', current_user, current_setting('timezone'), '2001-02-03'::date)};
+$node->sql("UPDATE feed SET statement = \$\$$log\$\$ WHERE id = 1; INSERT INTO note VALUES (1, \$\$$log\$\$)");
+$origin->sql('DELETE FROM users WHERE id = 1');
+is(feeds(1), '-', 'a deletion cascades, whatever the policies say');
+is($node->sql('TABLE audit ORDER BY 1'), "app Asia/Tokyo 2001-02-03\nweb Asia/Tokyo 03.02.2001",
+	'each trigger runs as the owner of its table, with the settings of the server, the database and that role');
+
+foreach my $case (
+	[ 'SET ROLE web', '42501' ], [ 'SELECT 1 / 0', '22012' ], [ 'INSERT INTO tally VALUES (0)', '0A000' ],
+	[ 'TRUNCATE tally', '0A000' ], [ 'SET CONSTRAINTS ALL DEFERRED', '0A000' ])
+{
+	my ($statement, $sqlstate) = @$case;
+	$node->sql("UPDATE feed SET statement = '$statement' WHERE id = 2");
+	$origin->refuses("a trigger with $statement", 'DELETE FROM users WHERE id = 2', '23503',
+		qr/action on table "feed" failed with SQLSTATE $sqlstate/);
+}
+
+my $listener = WaitingSession->new($node);
+$listener->run('LISTEN gone');
+$node->sql(q{UPDATE feed SET statement = format('SELECT pg_notify(''gone'', ''%s''), pg_advisory_lock(1)', id) WHERE id IN (3, 4)});
+$origin->sql("DELETE FROM users WHERE id = $_") foreach 3, 4;
+like($listener->run('SELECT FROM users; SELECT 1'), qr/payload "3".*payload "4"/s, 'triggers can notify');
+is($node->sql('SELECT pg_try_advisory_lock(1)'), 't', 'and keep no lock');
+$listener->finish;
+
+# ---- changes that fire no action on their origin
+
+foreach my $switch ([ 'ALTER TABLE users DISABLE TRIGGER ALL', 'ALTER TABLE users ENABLE TRIGGER ALL' ],
+	[ 'SET session_replication_role = replica', 'RESET session_replication_role' ])
+{
+	my $session = WaitingSession->new($origin);
+	$session->run($_) foreach $switch->[0], 'DELETE FROM users WHERE id IN (5, 21)',
+	  q{INSERT INTO users VALUES (5, 'old'), (21, 'old')}, $switch->[1];
+	$session->finish;
+	is(feeds(5, 21), '5 21', "a reload after $switch->[0] deletes nothing");
+}
+$origin->sql('DELETE FROM users WHERE id = 5');
+is(feeds(5), '-', 'afterwards the keys act again');
+
+$origin->sql(q{
+	CREATE FUNCTION reload(int) RETURNS int LANGUAGE sql SET session_replication_role = replica
+		AS $$DELETE FROM users WHERE id = $1; INSERT INTO users VALUES ($1, 'old') RETURNING id$$;
+	DELETE FROM users WHERE id = 6 RETURNING reload(7)});
+is(feeds(6, 7), '- 7', 'one statement can have changes of both kinds');
+
+# ---- rivals
+
+# Each holds its own row, and waits for the other's on the other's server.
+$_->sql('CREATE TABLE visit (id int REFERENCES users ON DELETE CASCADE)') foreach $origin, $third;
+my @rivals = map { WaitingSession->new($_) } $origin, $third;
+$_->run('BEGIN; DELETE FROM users WHERE id = 8') foreach @rivals;
+$_->send('COMMIT') foreach @rivals;
+is(join(' ', sort map { $_->outcome } @rivals), '00000 40001', 'of two servers that delete one key, one gives way');
+is(feeds(8), '-', 'and the cascade has run');
+
+# The third server cannot answer yet, so the transaction stays undecided after the node has confirmed it.
+my $reader = WaitingSession->new($node);
+$reader->run('SET quorum.read_consistency = local');
+$third->without_apply(sub {
+	$rivals[0]->send('DELETE FROM users WHERE id = 9');
+	$node->poll_query_until('postgres',
+		q{SELECT count(*) = 1 FROM pg_stat_activity WHERE backend_type = 'quorum ahead' AND state = 'idle in transaction'});
+	$reader->send('INSERT INTO bill VALUES (9)');
+	$node->poll_query_until('postgres', 'SELECT count(*) > 0 FROM pg_locks WHERE NOT granted');
+});
+is($rivals[0]->outcome . ' ' . $reader->outcome, '00000 23503', 'a new reference waits for a confirmed deletion');
+$_->finish foreach @rivals, $reader;
+$_->sql('DROP TABLE visit') foreach $origin, $third;
+
+# ---- an absent server
+
+while_absent('DELETE FROM users WHERE id = 10', q{INSERT INTO users VALUES (10, 'new')}, 'UPDATE users SET id = 111 WHERE id = 11',
+	q{INSERT INTO users VALUES (11, 'new')}, 'DELETE FROM users WHERE id IN (12, 21)', 'DELETE FROM users WHERE id = 2');
+is(feeds(10, 11), '- 111', 'a server that catches up runs the actions in the order of the log');
+is(feeds(2, 12, 21), '2 12 21', 'but none of a transaction for which one fails');
+$node->sql('DELETE FROM feed WHERE id IN (12, 21); UPDATE feed SET statement = NULL; DELETE FROM feed WHERE id = 2');
+reports('orphaned_rows', '^bill_payer_fkey on public.bill: SELECT', 'it reports the orphans');
+is($node->sql($node->sql(q{SELECT substring(detail FROM 'SELECT.*') FROM quorum.problems WHERE problem = 'orphaned_rows'})),
+	21, 'with the query that finds them');
+
+$node->restart;
+reports('orphaned_rows', '^bill_payer_fkey', 'also after a restart');
+$_->refuses('their key on ' . $_->name, q{INSERT INTO users VALUES (21, 'new')}, '23503', qr/orphaned rows of local table "bill"/)
+  foreach $origin, $node;
+is($node->sqlstate(q{BEGIN; INSERT INTO bill VALUES (70); INSERT INTO users VALUES (70, 'old'); COMMIT}), '',
+	'a row that is written before the one that it references is no orphan');
+$origin->sql(q{SET session_replication_role = replica; INSERT INTO users VALUES (21, 'old')});
+reports('orphaned_rows', '^$', 'the report ends when the owner is back');
+
+while_absent('DELETE FROM users WHERE id = 22', q{INSERT INTO users VALUES (22, 'new')});
+reports('local_object_blocks', '^orphaned rows of local table', 'a server that has missed a reuse stops');
+is($node->sql('SET quorum.read_consistency = local; SELECT count(*) FROM users WHERE id = 22'), 0, 'before the new row');
+$node->sql('DELETE FROM bill WHERE payer = 22; DELETE FROM feed WHERE id = 22');
+$node->reload;
+reports('local_object_blocks', '^$', 'and goes on when the orphans are gone');
 
 # ---- what deletes nothing
 
-my $feeds = $node->sql('SELECT count(*) FROM feed');
-$origin->sql($_) foreach 'ALTER TABLE users ALTER n TYPE bigint USING (random() * 9)::int', 'DELETE FROM users WHERE id = 20';
-reports('^feed_owner_fkey on public.feed$', 'an action that fails is reported');
-$origin->sql('INSERT INTO users (id) VALUES (20)');
-settle();
-is($node->sql('SELECT count(*) FROM feed'), $feeds, 'neither that nor a rewrite deletes a row');
-
-$origin->sql('DELETE FROM users WHERE id = 21');
-reports('^bill_payer_fkey on public.bill$', 'NO ACTION reports its orphans');
-$node->sql('DELETE FROM bill');
-reports('^$', 'until they are gone');
-settle();
-
-$feeds = $node->sql('SELECT count(*) FROM feed');
-$origin->sql('CREATE TABLE saved AS TABLE users; TRUNCATE users');
-reports('^feed_owner_fkey', 'TRUNCATE is reported');
-$origin->sql('INSERT INTO users TABLE saved');
-reports('^$', 'until the rows are back');
-
+$cluster->wait_applied;
 $origin->sql(q{SELECT quorum.unreplicate('users')});
 $cluster->wait_applied;
-$origin->sql(q{DELETE FROM users WHERE id = 22; SELECT quorum.replicate_tables('{users}', overwrite => true)});
-reports('^feed_owner_fkey', 'overwrite is reported');
-$origin->sql('INSERT INTO users (id) VALUES (22)');
-reports('^$', 'until the row is back');
-
-settle();
-is($node->sql('SELECT count(*) FROM feed'), $feeds, 'neither deletes a row');
-
-$node->sql('SET session_replication_role = replica; UPDATE feed SET owner = 9999 WHERE owner = 23');
-$node->sql('SELECT quorum.resync()');
-reports('^feed_owner_fkey', 'a resync reports orphans');
-settle();
-is(owners(23), 9999, 'and leaves them');
+$origin->sql(q{DELETE FROM users WHERE id = 30; SELECT quorum.replicate_tables('{users}', overwrite => true)});
+reports('orphaned_rows', '^feed_owner_fkey', 'overwrite is reported');
+is(feeds(30), 30, 'and deletes nothing');
 
 done_testing();

@@ -1,6 +1,6 @@
 /*
  * confirm_request.h
- *	  A replica's side of DDL confirmation (log/entries/confirmation.h).
+ *	  A replica's side of confirmation (log/entries/confirmation.h).
  *	  Processes: the apply worker and streaming workers.
  */
 #ifndef QUORUM_CONFIRM_REQUEST_H

@@ -1,6 +1,6 @@
 /*
  * tentative.h
- *	  Applying a transaction with DDL that is not decided yet, for a dry run or a streaming worker.
+ *	  Applying a transaction that is not decided yet, for a dry run or a streaming worker.
  */
 #ifndef QUORUM_TENTATIVE_H
 #define QUORUM_TENTATIVE_H
@@ -8,10 +8,14 @@
 #include "postgres.h"
 
 #include "log/entries/confirmation.h"
+#include "log/entries/statement_end.h"
 
 /* Call these inside the transaction: before its first change, and after its last one. */
 extern void tentative_begin(void);
 extern void tentative_check(void);
+
+/* In place of key_actions_end_statement(). */
+extern void tentative_end_statement(const StatementEnd *end);
 
 /* After tentative_check(), or after an error. */
 extern void tentative_end(void);

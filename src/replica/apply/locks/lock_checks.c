@@ -18,17 +18,20 @@
 #include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/owner_privileges.h"
+#include "ipc/apply/key_confirmations.h"
 #include "replica/apply/confirm/dry_run.h"
 #include "replica/apply/locks/lock_checks.h"
 #include "replica/apply/streaming/streaming_apply.h"
 #include "tables/current_entry.h"
 #include "tables/indexes/index_builder.h"
+#include "tables/rows/key_actions.h"
 
 #define LOCK_CHECK_INTERVAL_MS 5
 #define LOOK_EVERY_CHECKS 100	/* so that quorum.nodes shows the blocker in the grace period */
 #define INSIST_EVERY_CHECKS 20	/* a confirming worker, after the grace period */
 #define WAKE_AFTER_CHECKS 1		/* wakes a blocker that waits for this entry (lock_yield.h) */
 #define CANCEL_AFTER_CHECKS 4
+#define GIVE_WAY_AFTER_CHECKS 10	/* a rival that is no part of a deadlock may be done by then */
 
 static TimeoutId timer;
 static bool is_running = false;
@@ -98,8 +101,14 @@ check_for_blocked_wait(void)
 	checks = (lock != NULL && lock == last_lock && wait == last_wait) ? checks + 1 : 0;
 	last_lock = lock;
 	last_wait = wait;
+
+	/* Until its final entry, only the writer waits for a streaming worker, and can cancel. */
+	if (!streaming_awaits_final_entry() && key_actions_are_overdue(LOCK_CHECK_INTERVAL_MS, checks * LOCK_CHECK_INTERVAL_MS))
+		cancel_statement();
 	if (lock == NULL || is_held_for_a_moment(lock))
 		return;
+	if (streaming_is_confirming() && checks >= GIVE_WAY_AFTER_CHECKS && key_confirmation_must_give_way())
+		cancel_statement();
 	if (streaming_is_confirming() && checks == WAKE_AFTER_CHECKS)
 		have_blocker_published();
 	if (streaming_is_insisting() && !index_builder_end_if_blocking())

@@ -183,9 +183,10 @@ parallel_apply_take(WriteSetReader *reader, WriteSetOperation operation, uint64 
 	if (operation_has(operation, OPERATION_ROW))
 	{
 		batch.changes++;
-		return batch.is_collecting && parallel_batch_add(reader, operation, table_id, index, origin);
+		if (!batch.is_collecting || !parallel_batch_must_end_at(table_id))
+			return batch.is_collecting && parallel_batch_add(reader, operation, table_id, index, origin);
 	}
-	if (operation_has(operation, OPERATION_PASSES_ROWS))
+	else if (operation_has(operation, OPERATION_PASSES_ROWS))
 	{
 		batch.changes += operation == WRITESET_LARGE_OBJECT;
 		return false;

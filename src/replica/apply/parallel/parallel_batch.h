@@ -49,6 +49,7 @@ extern bool parallel_batch_add(WriteSetReader *reader, WriteSetOperation operati
 /* With quorum.cluster_slots: the entry's marker is to follow the changes collected so far. */
 extern void parallel_batch_add_entry_end(uint64 index);
 
+extern bool parallel_batch_must_end_at(uint64 table_id);	/* a row of that table */
 extern bool parallel_batch_is_empty(void);
 
 /* If so, no further entry should join the round. */

@@ -530,6 +530,19 @@ streaming_cancel(const LogItem *request, uint64 group)
 }
 
 void
+streaming_leave_queue(const LogItem *request, uint64 group)
+{
+	int64		now = monotonic_us();
+	WorkerSlot *slot;
+
+	SpinLockAcquire(&shared->mutex);
+	slot = find_slot(&(StreamingTask) {request->origin, request->incarnation, group}, now);
+	if (slot != NULL && slot->state == STREAMING_QUEUED)
+		free_slot(slot);
+	SpinLockRelease(&shared->mutex);
+}
+
+void
 streaming_wake(void)
 {
 	if (!is_any_working())

@@ -48,6 +48,9 @@ extern void streaming_start(const LogItem *request, uint64 group, uint32 tag, bo
 extern bool streaming_is_started(const LogItem *request, uint64 group);
 extern void streaming_cancel(const LogItem *request, uint64 group);
 
+/* The same, but only if the transaction is still waiting for a worker. */
+extern void streaming_leave_queue(const LogItem *request, uint64 group);
+
 /* Starts workers for the queue.  While there is a queue, call it at least this often. */
 #define STREAMING_QUEUE_POLL_MS 10
 extern void streaming_start_queued(void);

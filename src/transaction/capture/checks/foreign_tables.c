@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "base/util/action_guard.h"
 #include "base/util/hook_call.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/foreign_tables.h"
@@ -34,6 +35,7 @@ static char foreign_table[NAMEDATALEN];
 static void
 note_foreign(const char *name)
 {
+	action_guard_refuse("change a foreign table");
 	if (written_at_level != NOT_WRITTEN)
 		return;
 	written_at_level = GetCurrentTransactionNestLevel();

@@ -23,6 +23,7 @@
 #include "base/catalog/service_tables.h"
 #include "base/catalog/state_damage.h"
 #include "base/node/workers.h"
+#include "base/util/action_guard.h"
 #include "base/util/run_sql.h"
 #include "transaction/capture/checks/state_guard.h"
 #include "transaction/capture/rows/written_tables.h"
@@ -59,7 +60,7 @@ check_write(Oid relid, Oid schema)
 {
 	Oid			extension;
 
-	if (am_apply_worker || schema != get_namespace_oid("quorum", true))
+	if ((am_apply_worker && !action_guard_is_active()) || schema != get_namespace_oid("quorum", true))
 		return;
 
 	/* The stored configuration runs code on every node, so no other role is ever exempt. */
