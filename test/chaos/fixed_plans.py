@@ -23,7 +23,8 @@ FIXED_PLANS = {
                tables='kv part', savepoints=True, strength=1, sleep_doublings=7),
     # An odd name, and equal copies.
     8: _plan(rows='bank upsert cascade toast keyless sequence site-rows newly-marked-rows delete-referenced',
-             ddl='column constraint marked-default marked-type marked-rename marked-cascade mark-new site-objects',
+             ddl='column constraint marked-default marked-type marked-rename marked-cascade marked-rules mark-new '
+                 'site-objects',
              all_ddl='column marked-default marked-type marked-rename marked-cascade',
              maintenance='monitor',
              faults='terminate miss-release switchover',

@@ -26,6 +26,22 @@ _SHARED_DEFINITIONS = {
         SELECT concat_ws(' ', pg_get_indexdef(indexrelid), indisvalid)
         FROM pg_index JOIN ({_MARKED}) c ON c.oid = indrelid
         WHERE indisunique AND (indisvalid OR indexrelid::regclass::text !~ '_cc(new|old)')""",
+    'rules': f"""
+        SELECT concat_ws(' ', oid::regclass, relowner::regrole, relrowsecurity, relforcerowsecurity,
+                         ARRAY(SELECT unnest(reloptions) ORDER BY 1), obj_description(oid, 'pg_class'),
+                         ARRAY(SELECT unnest(coalesce(relacl, acldefault(translate(relkind::text, 'S', 's')::"char",
+                                                                         relowner)))::text ORDER BY 1))
+        FROM pg_class
+        WHERE oid IN (SELECT oid FROM ({_MARKED}) c)
+           OR relkind = 'S' AND oid IN (SELECT objid FROM pg_depend JOIN ({_MARKED}) c ON c.oid = refobjid)""",
+    'rules of columns': f"""
+        SELECT concat_ws(' ', attrelid::regclass, attname, attstattarget, ARRAY(SELECT unnest(attacl)::text ORDER BY 1))
+        FROM pg_attribute JOIN ({_MARKED}) c ON c.oid = attrelid WHERE attnum > 0 AND NOT attisdropped""",
+    'policies': 'SELECT p::text FROM pg_policies p',
+    'triggers': f"""
+        SELECT pg_get_triggerdef(t.oid) || tgenabled::text FROM pg_trigger t JOIN ({_MARKED}) c ON c.oid = tgrelid
+        WHERE NOT tgisinternal AND tgname !~ '^(local|kept)_n'""",
+    'functions of rules': "SELECT prosrc FROM pg_proc WHERE proname = 'permits'",
 }
 
 # The statements create these only in the transaction that marks them.
@@ -39,11 +55,10 @@ _VIEWS = """
            coalesce(to_regclass('public.' || relname), to_regclass('public.invoice'))::text
     FROM pg_class c WHERE relnamespace = 'site'::regnamespace AND relkind = 'v' AND relname !~ '^local_'"""
 
-# The names of local objects, each with the table that it belongs to.
+# The names of local objects; for an index, with its table.
 _LOCAL_OBJECTS = """
     SELECT * FROM (SELECT relname, indrelid::regclass::text FROM pg_class LEFT JOIN pg_index ON indexrelid = oid
-                   UNION ALL SELECT tgname, tgrelid::regclass::text FROM pg_trigger
-                   UNION ALL SELECT polname, polrelid::regclass::text FROM pg_policy
+                   UNION ALL SELECT tgname, NULL FROM pg_trigger
                    UNION ALL SELECT conname, NULL FROM pg_constraint) objects
     WHERE relname ~ '^(local|kept)_n'"""
 
@@ -128,7 +143,7 @@ class MarkedOracles(Oracles):
                     self.journal.report('local', f'the view {view} does not show current rows', (node.name, rows))
 
     def _check_nothing_has_spread(self, node):
-        """A node that receives a whole table gets the indexes, triggers and policies of its donor with it."""
+        """A node that receives a whole table gets the plain indexes of its donor with it."""
         for name, table in node.sql(_LOCAL_OBJECTS):
             was_received = table and (node in self.cluster.replaced or table in ('t0', 't1'))
             if name.split('_')[1] != node.name and not was_received:

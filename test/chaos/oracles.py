@@ -302,9 +302,7 @@ class Oracles:
         """The rows of quorum.problems on any node."""
         return {row for node in self.cluster.nodes if not self.cluster.layout.plain
                 for row in node.sql('SELECT node_name, problem, detail FROM quorum.problems')
-                if not (row[1] == 'too_few_workers' and self.cluster.layout.few_workers)
-                # Each server has a policy of its own on kv.
-                and not (row[1] == 'access_differs' and self.cluster.layout.setup == 'marked')}
+                if not (row[1] == 'too_few_workers' and self.cluster.layout.few_workers)}
 
     def check_no_problems(self):
         if not wait_for(lambda: not self._problems()):

@@ -2,7 +2,7 @@
 import schema
 from cluster import Cluster, identifier
 
-# Each server has these before it joins, because a new member receives its donor's triggers with a table.
+# Each server has these before it joins.
 _SITE = """
     CREATE SCHEMA site;
     CREATE TABLE site.inventory (object text PRIMARY KEY);
@@ -21,7 +21,11 @@ _SITE = """
 # A view in the schema site has the name of its table.  No statement changes the columns that these use.
 VIEWS = {'ledger': 'id', 'acct': 'id, balance', 'kv': 'id, v', 'child': 'id, parent', 'big': 'id, v', 'bill': 'id, v'}
 
-# The objects that depend on marked tables.  A new member may have received some of them from its donor.
+_OWN_TRIGGER = """SET LOCAL quorum.ddl = 'local';
+    CREATE OR REPLACE TRIGGER kept_{node} AFTER INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION site.note_written();
+    RESET quorum.ddl"""
+
+# The objects that depend on marked tables.  The policy is shared, and the others are each server's own.
 # Each step can be repeated, and locks one marked table: apply would always abort a transaction that locks them all.
 _DEPENDENTS = [
     """ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS kept_{node},
@@ -30,12 +34,13 @@ _DEPENDENTS = [
            ALTER TABLE site.post ADD CONSTRAINT kept_{node}_post
                FOREIGN KEY (member) REFERENCES member ON DELETE CASCADE;
        EXCEPTION WHEN duplicate_object THEN END$$""",
-    'CREATE OR REPLACE TRIGGER kept_{node} AFTER INSERT ON ledger FOR EACH ROW EXECUTE FUNCTION site.note_written()',
+    _OWN_TRIGGER,
     'CREATE INDEX IF NOT EXISTS kept_{node}_kv ON kv (v, id)',
     'CREATE INDEX IF NOT EXISTS kept_{node}_wide ON wide (n)',
     """ALTER TABLE kv ENABLE ROW LEVEL SECURITY;
-       DROP POLICY IF EXISTS kept_{node} ON kv;
-       CREATE POLICY kept_{node} ON kv USING (v IS DISTINCT FROM '{node}');
+       CREATE OR REPLACE FUNCTION permits(int) RETURNS bool STABLE LANGUAGE sql AS 'SELECT true';
+       DROP POLICY IF EXISTS kept_rows ON kv;
+       CREATE POLICY kept_rows ON kv USING (v IS DISTINCT FROM 'hidden' AND permits(0));
        GRANT REFERENCES ON kv TO o0""",
     """DO $$BEGIN
            EXECUTE format('CREATE OR REPLACE VIEW site.bill AS SELECT id, v FROM %s',
@@ -109,7 +114,10 @@ class MarkedTables(Cluster):
         if self.layout.equal_copies:
             for node in self.nodes:
                 self._add_dependents(node)
-            first.sql(f"SELECT quorum.replicate_tables('{{{','.join(schema.MARKED)}}}')", user=self.owner)
+            # Marking would share the first server's trigger, and makes the others' their own.
+            first.sql(f"DROP TRIGGER kept_n1 ON ledger; SELECT quorum.replicate_tables('{{{','.join(schema.MARKED)}}}')",
+                      user=self.owner)
+            first.sql(_OWN_TRIGGER.format(node='n1'), user=self.owner)
         else:
             for table in schema.MARKED:
                 first.sql(f"SELECT quorum.replicate('{table}')", user=self.owner)

@@ -383,7 +383,7 @@ DDL = {
         'ALTER TABLE {t} ADD IF NOT EXISTS w{z} int DEFAULT {a}',
         'DO $$BEGIN CREATE VIEW site.local_{node}_{t}_w{z} AS SELECT w{z} FROM {t}; '
         'ALTER TABLE {t} DROP w{z} CASCADE; END$$',
-        'CREATE POLICY local_{node}_w{z} ON {s} USING (v IS NULL)',
+        'CREATE POLICY w{z} ON {s} USING (v IS NULL)',
         'CREATE INDEX IF NOT EXISTS local_{node}_{t}_iw{z} ON {t} (w{z})',
         'ALTER TABLE {t} DROP IF EXISTS w{z} CASCADE',
         'DROP TABLE IF EXISTS m{old} CASCADE'], setups='marked'),
@@ -409,6 +409,24 @@ DDL = {
         'ALTER TABLE {s} RENAME TO former; ALTER TABLE loaded RENAME TO {s}; '
         'TRUNCATE former; DROP TABLE former CASCADE; END$$'
         for marking in ('', "PERFORM quorum.replicate('loaded'); ")], setups='marked'),
+    'marked-rules': Kind('scratch', [
+        'ALTER TABLE {t} ENABLE ROW LEVEL SECURITY',
+        'ALTER TABLE {s} DISABLE ROW LEVEL SECURITY',
+        'DROP POLICY IF EXISTS p{z} ON {t} ; CREATE POLICY p{z} ON {t} TO o{z} USING (permits({x}))',
+        'ALTER POLICY p{z} ON {t} USING (permits({a}))',
+        'DROP POLICY IF EXISTS p{z} ON {t}',
+        "CREATE OR REPLACE FUNCTION permits(int) RETURNS bool STABLE LANGUAGE sql AS 'SELECT $1 <> {r}'",
+        'CREATE OR REPLACE TRIGGER g{z} AFTER UPDATE ON {t} EXECUTE FUNCTION note()',
+        'ALTER TABLE {t} DISABLE TRIGGER g{z}',
+        'DROP TRIGGER IF EXISTS g{z} ON {t}',
+        'GRANT SELECT, UPDATE (n) ON {t} TO o{z}',
+        'GRANT INSERT ON ALL TABLES IN SCHEMA public TO o{z}',
+        'REVOKE INSERT, UPDATE ON ALL TABLES IN SCHEMA public FROM o{z}',
+        'GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO o{z}',
+        'ALTER TABLE {s} OWNER TO o{z}',
+        "COMMENT ON TABLE {t} IS '{r}'",
+        'ALTER TABLE {t} SET (autovacuum_vacuum_threshold = {a}), ALTER n SET STATISTICS {b}',
+        "COMMENT ON SEQUENCE ser_id_seq IS '{r}'"], setups='marked'),
     'site-key': Kind('', [
         'ALTER TABLE site.orders DROP CONSTRAINT IF EXISTS local_{node}_k, '
         'ADD CONSTRAINT local_{node}_k FOREIGN KEY (account) REFERENCES acct' + check
@@ -419,10 +437,12 @@ DDL = {
         'CREATE INDEX IF NOT EXISTS local_{node}_{t}_i{new} ON {t} (n)',
         'CREATE INDEX IF NOT EXISTS local_{node}_{t}_i{new} ON {t} (x{old})',
         'DROP INDEX IF EXISTS local_{node}_{t}_i{old}',
-        'CREATE OR REPLACE TRIGGER local_{node}_g AFTER UPDATE ON {t} FOR EACH ROW EXECUTE FUNCTION note()',
+        # A trigger on a suspended table would be a part of the upgrade, and so be shared.
+        "DO $$BEGIN LOCK {t} IN SHARE ROW EXCLUSIVE MODE; SET LOCAL quorum.ddl = 'local'; "
+        "IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = '{t}'::regclass AND tgname = '!quorum_capture') THEN "
+        'CREATE OR REPLACE TRIGGER local_{node}_g AFTER UPDATE ON {t} FOR EACH ROW EXECUTE FUNCTION note(); '
+        'END IF; RESET quorum.ddl; END$$',
         'DROP TRIGGER IF EXISTS local_{node}_g ON {t}',
-        'GRANT SELECT ON {t} TO o{z}',
-        'ALTER TABLE {t} SET (autovacuum_enabled = on)',
         'REINDEX TABLE {t}'], setups='marked'),
 }
 
