@@ -25,7 +25,6 @@ TABLE article;
 SELECT table_name, state FROM quorum.tables WHERE table_name IN ('item', 'article');
 
 -- refusals_say_what_to_do
-ALTER TABLE article ADD more int, SET (fillfactor = 70);
 DROP TABLE article;
 DROP TABLE article, unshared CASCADE;
 SET quorum.ddl = 'local';

@@ -106,12 +106,16 @@ sub _nodes_behind
 	} @nodes;
 }
 
+# Beside marked tables, tests give single servers other domains, functions and sequence options, or leave out an owner.
+my $MAY_DIFFER = q{NOT EXISTS (SELECT FROM quorum.replicated_schema) AND (object ~ '^(domain constraint|function|sequence) '
+	OR object ~ '^type ' AND property IN ('base type', 'default', 'not null') OR 'quorum_nobody' IN (value_here, value_there))};
+
 sub _different_definitions
 {
 	my ($first, @others) = @_;
 	my $names = join(', ', map { _ask($_, 'SELECT quote_literal(node_name) FROM quorum.status') } @others);
 	return _ask($first, qq{SELECT * FROM quorum.verify_schema()
-		WHERE node_name IN ($names) AND outcome <> 'equal' LIMIT 20}) || ();
+		WHERE node_name IN ($names) AND outcome <> 'equal' AND ($MAY_DIFFER) IS NOT TRUE LIMIT 20}) || ();
 }
 
 # A table that cannot be read, such as an unpopulated materialized view, must fail alike on all nodes.

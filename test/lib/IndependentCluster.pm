@@ -58,11 +58,11 @@ CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql
 CREATE TRIGGER audit_{name} AFTER INSERT OR DELETE ON account FOR EACH ROW EXECUTE FUNCTION audit();
 CREATE INDEX index_{name} ON account (plan, credit);
 CREATE STATISTICS statistics_{name} ON plan, credit FROM account;
-CREATE POLICY policy_{name} ON account TO clerk_{name} USING (plan = 1);
+CREATE POLICY basic ON account USING (plan = 1);
 CREATE PUBLICATION publication_{name} FOR TABLE account;
 ALTER TABLE account ENABLE ROW LEVEL SECURITY, SET (fillfactor = 90);
 GRANT SELECT, UPDATE (credit) ON account TO clerk_{name};
-COMMENT ON TABLE account IS 'as {name} sees it';
+COMMENT ON TABLE account IS 'the same everywhere';
 SQL
 
 sub new
@@ -76,7 +76,11 @@ sub new
 	$self->{own}{ $_->name } = $self->_own_inventory($_) foreach @machines;
 	$self->$method(@machines);
 	$self->allow_marking($_) foreach @machines;
-	$self->change_shared($first, q{SELECT quorum.replicate_tables('{plan, account, admin, ledger}')});
+
+	# Marking would share the first server's trigger, and makes the others' their own.
+	my ($trigger) = $SCHEMA =~ s/\{name\}/n1/gr =~ /^(CREATE TRIGGER .*)$/m;
+	$self->change_shared($first, qq{DROP TRIGGER audit_n1 ON account;
+		SELECT quorum.replicate_tables('{plan, account, admin, ledger}'); SET LOCAL quorum.ddl = 'local'; $trigger});
 	$self->check('after the set-up');
 	return $self;
 }
@@ -314,12 +318,10 @@ sub require_shared
 		$self->_missing($machine, 'ledger', $self->acknowledged));
 }
 
-# The servers' different policies and privileges are reported, as the manual says.
 sub problems
 {
 	my ($self) = @_;
-	my $filter = q{WHERE problem <> 'access_differs'};
-	return map { $self->look($_, "SELECT node_name, problem, detail FROM quorum.problems $filter") || () } $self->machines;
+	return map { $self->look($_, 'SELECT node_name, problem, detail FROM quorum.problems') || () } $self->machines;
 }
 
 sub check

@@ -5,7 +5,7 @@ LocalObjects - what each server builds on a marked table for itself
 
 =head1 DESCRIPTION
 
-C<< $cluster->mark('t') >> marks a table, and then gives each node a view of it, a policy on it, and a table with a
+C<< $cluster->mark('t') >> marks a table, and then gives each node a view of it, a trigger on it, and a table with a
 foreign key to it.  Their names contain the node's.  At the end of the test each node must still have its own, and no
 other node's, and its view must show the rows of the marked table.
 
@@ -34,7 +34,8 @@ sub create
 		CREATE VIEW own.${name}_view AS SELECT $key FROM $table;
 		CREATE TABLE own.${name}_child AS SELECT $key FROM $table WITH NO DATA;
 		ALTER TABLE own.${name}_child ADD CONSTRAINT ${name}_key FOREIGN KEY ($key) REFERENCES $table;
-		CREATE POLICY ${name}_policy ON $table USING (true)}, timeout => 60);
+		CREATE TRIGGER ${name}_trigger AFTER INSERT ON $table WHEN (false)
+			EXECUTE FUNCTION suppress_redundant_updates_trigger()}, timeout => 60);
 	push @{ $node->{tables_with_local_objects} }, $table;
 	return;
 }
@@ -51,10 +52,10 @@ sub assert_intact
 			(SELECT string_agg(DISTINCT ev_class::regclass::text, ' ') FROM pg_rewrite AS r JOIN pg_depend AS d
 				ON (d.classid, d.objid) = (r.tableoid, r.oid) WHERE refobjid = '$table'::regclass AND ev_class::regclass::text ~ '^own'),
 			(SELECT string_agg(conname, ' ') FROM pg_constraint WHERE confrelid = '$table'::regclass AND connamespace = 'own'::regnamespace),
-			(SELECT string_agg(polname, ' ') FROM pg_policy WHERE polrelid = '$table'::regclass AND polname ~ '_policy\$'),
+			(SELECT string_agg(tgname, ' ') FROM pg_trigger WHERE tgrelid = '$table'::regclass AND tgname ~ '^n\\d+_.*_trigger\$'),
 			(SELECT count(*) FROM own.${name}_view) = (SELECT count(*) FROM $table)});
-		is($found->{rows}, "own.${name}_view|${name}_key|${name}_policy|t",
-			'at the end ' . $node->name . " has its own view, foreign key and policy on $table") or diag($found->{stderr});
+		is($found->{rows}, "own.${name}_view|${name}_key|${name}_trigger|t",
+			'at the end ' . $node->name . " has its own view, foreign key and trigger on $table") or diag($found->{stderr});
 	}
 	return;
 }

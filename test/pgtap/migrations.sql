@@ -19,12 +19,12 @@ SELECT throws_ok('INSERT INTO migrated VALUES (2, 20)', '23505', NULL, 'the inde
 
 -- ---- local
 SELECT lives_ok('CREATE INDEX plain ON migrated (remark)', 'creating a plain index');
-SELECT lives_ok('ALTER TABLE migrated ENABLE ROW LEVEL SECURITY', 'enabling row security');
+SELECT lives_ok('ALTER TABLE migrated REPLICA IDENTITY FULL', 'setting the replica identity');
 SELECT is((SELECT count(*) FROM quorum.table_ddl WHERE statement LIKE '% migrated %'), 5::bigint,
 	'only the shared statements were replicated');
 
 -- ---- refused
-SELECT throws_ok('ALTER TABLE migrated ADD x int, SET (fillfactor = 50)', '0A000', NULL, 'shared and local commands together');
+SELECT throws_ok('ALTER TABLE migrated DISABLE TRIGGER "!quorum_capture"', '0A000', NULL, 'the trigger of capture');
 SELECT throws_ok('DROP INDEX by_n, plain', '0A000', NULL, 'a shared and a local index together');
 SELECT throws_ok('ALTER TABLE migrated SET UNLOGGED', '0A000', NULL, 'an unlogged table');
 SELECT throws_ok('ALTER TABLE migrated INHERIT unshared', '0A000', NULL, 'inheritance');

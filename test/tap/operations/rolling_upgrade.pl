@@ -63,6 +63,14 @@ foreach my $node ($first, $second)
 	$node->sql("ALTER TABLE $table ADD v int DEFAULT 2");
 	is(join(' ', map { $_->sql("TABLE $table") } $cluster->nodes), '1|2 1|2 1|2', $node->name . ' marks and alters a table');
 }
+
+# ---- rules stay each node's own until then
+my $hide = 'ALTER TABLE marked_on_n1 ENABLE ROW LEVEL SECURITY; CREATE POLICY hide ON marked_on_n1 USING (false)';
+my $rules = q{SELECT relrowsecurity, (SELECT polname FROM pg_policy) FROM pg_class WHERE relname = 'marked_on_n1'};
+$first->refuses('a statement on rules is refused', $hide, '0A000', qr/still runs pg_quorum 1\.5.*on every node/);
+$first->refuses('and so is their alignment', 'SELECT quorum.align_rules()', '55000', qr/still runs pg_quorum 1\.5/);
+$first->sql("SET quorum.ddl = 'local'; $hide");
+is(join(' ', $cluster->on_each($rules)), 't|hide f| f|', 'unless it is declared local');
 upgrade($second);
 is($first->status('log_format'), 7, 'as long as there is one');
 $first->sql(q{SELECT quorum.transfer_leadership('n1')}, timeout => 60);
@@ -97,6 +105,9 @@ foreach my $node ($cluster->nodes)
 {
 	QuorumCluster::wait_until($node->name . ' to hear of it', sub { ($node->status('log_format') // '') eq '8' });
 }
+like($second->sql('SELECT object FROM quorum.verify_schema()'), qr/policy hide/, 'rules that differ are found then');
+$first->sql('SELECT quorum.align_rules()');
+$cluster->all_show($rules, 't|hide', 'and aligned');
 $cluster->wait_for_leader->restart;
 $cluster->wait_for_leader;
 $load->wait_for_writes(20);

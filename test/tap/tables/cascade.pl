@@ -41,20 +41,20 @@ mark('t');
 $other->sql(<<'SQL');
 CREATE TABLE own (id int DEFAULT nextval('t_id_seq') REFERENCES t, v int REFERENCES t (v), whole t, many t[]);
 CREATE POLICY narrow ON own AS RESTRICTIVE USING (id IN (SELECT v FROM t));
-CREATE POLICY hidden ON t AS RESTRICTIVE USING (v > 0);
+SET quorum.ddl = 'local';
 CREATE TRIGGER watch BEFORE UPDATE OF v ON t FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
 CREATE MATERIALIZED VIEW saved AS SELECT v FROM t;
 CREATE FUNCTION total() RETURNS bigint RETURN (SELECT sum(v) FROM t);
 CREATE INDEX plain ON t (v, id); CREATE STATISTICS related ON id, v FROM t;
 SQL
-is_refused('ALTER TABLE t DROP v CASCADE', $_) foreach 'policy narrow on public.own', 'policy hidden on public.t',
+is_refused('ALTER TABLE t DROP v CASCADE', $_) foreach 'policy narrow on public.own',
   'trigger watch on public.t', 'materialized view public.saved', 'function public.total()';
 is_refused('DROP TABLE t CASCADE', $_) foreach 'column public.own.whole', 'column public.own.many',
   'default value for public.own.id';
 is_refused('DROP INDEX t_v CASCADE', 'own_v_fkey');
 is_refused('ALTER TABLE t DROP CONSTRAINT t_pkey CASCADE, ADD PRIMARY KEY (id)', 'own_id_fkey');
 $other->sql('DROP TABLE own; DROP MATERIALIZED VIEW saved; DROP FUNCTION total');
-is($origin->sqlstate('DROP TABLE t CASCADE'), '', "a table's own indexes, triggers and policies go with it");
+is($origin->sqlstate('DROP TABLE t CASCADE'), '', "a table's own indexes and triggers go with it");
 
 # ---- objects that all servers have
 mark('t', 'u');

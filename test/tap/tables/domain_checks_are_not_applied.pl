@@ -23,8 +23,11 @@ SELECT quorum.replicate('t');
 SQL
 $cluster->wait_applied;
 
-$replica->sql(q{CREATE OR REPLACE FUNCTION longest() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RAISE division_by_zero; END'});
-$replica->sql('ALTER DOMAIN short ADD CHECK (false) NOT VALID');    # the server has to load the checks again
+# CREATE OR REPLACE would run on both nodes.
+$replica->sql(q{UPDATE pg_proc SET prosrc = 'BEGIN RAISE division_by_zero; END' WHERE proname = 'longest'});
+
+# This makes the server load the checks again.
+$replica->sql(q{SET quorum.ddl = 'local'; ALTER DOMAIN short ADD CHECK (false) NOT VALID});
 $writer->sql(q{INSERT INTO t VALUES (1, 'a', '{b}', (1, 'c'), '{d}')});
 $cluster->wait_applied;
 is($replica->sql('SELECT t FROM t'), '(1,a,{b},"(1,c)",{d})', 'the replica has the row');

@@ -31,11 +31,9 @@ is(differences(), 'equal||||', 'a copy that marking has created is equal');
 
 $follower->sql(q{
 	CREATE ROLE clerk; CREATE TABLE note (account int REFERENCES account); CREATE VIEW names AS SELECT name FROM account;
-	CREATE INDEX ON account (kind); CREATE POLICY own ON account USING (name = current_user);
+	SET quorum.ddl = 'local'; CREATE INDEX ON account (kind); GRANT SELECT (name) ON account TO clerk;
 	CREATE TRIGGER quiet BEFORE UPDATE ON account FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
-	ALTER TABLE account ENABLE ROW LEVEL SECURITY; ALTER TABLE account OWNER TO clerk; GRANT SELECT (name) ON account TO PUBLIC;
-	ALTER TABLE account SET (fillfactor = 70); ALTER INDEX by_total SET (fillfactor = 70); COMMENT ON TABLE account IS 'ours';
-	ALTER SEQUENCE account_id_seq RENAME TO numbers});
+	ALTER TABLE account SET (fillfactor = 70); ALTER INDEX by_total SET (fillfactor = 70); COMMENT ON TABLE account IS 'ours'});
 is(differences(), 'equal||||', 'local parts may differ');
 
 # ---- each shared part

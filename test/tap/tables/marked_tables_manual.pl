@@ -119,7 +119,7 @@ foreach my $node ($n2, $n3)
 follow($page->block(qr/\A-- on n3/));
 is(join(' ', $cluster->on_each('SELECT sum(total) FROM invoice')), '21 1 1', 'the local write is only on its server');
 
-$_->sql('SET ROLE app;' . $page->block(qr/pg_notify/)) foreach $cluster->nodes;
+$n2->sql('SET ROLE app;' . $page->block(qr/pg_notify/));
 my $listener = $n3->session;
 $listener->query_safe('LISTEN plan_changed');
 $n1->sql('UPDATE plan SET seats = 30 WHERE id = 2');

@@ -73,7 +73,8 @@ all_is_well('all sessions and workers are ended');
 }
 
 # ---- sequences with other bounds, a publication without a replica identity
-$second->sql('ALTER SEQUENCE t_id_seq MAXVALUE 2000000; ALTER TABLE t REPLICA IDENTITY NOTHING; CREATE PUBLICATION all_of_it FOR ALL TABLES');
+$second->sql(q{SET quorum.ddl = 'local'; ALTER SEQUENCE t_id_seq MAXVALUE 2000000; ALTER TABLE t REPLICA IDENTITY NOTHING;
+	CREATE PUBLICATION all_of_it FOR ALL TABLES});
 $first->sql(q{INSERT INTO t (id, v) SELECT nextval('t_id_seq') + 3000000, 'far' FROM generate_series(1, 10); SELECT setval('t_id_seq', 4000000); INSERT INTO t (v) VALUES ('beyond'); UPDATE t SET v = 'changed' WHERE id % 2 = 0; DELETE FROM t WHERE id % 3 = 0});
 all_is_well('a sequence that ends early and a publication');
 $second->sql('DROP PUBLICATION all_of_it');

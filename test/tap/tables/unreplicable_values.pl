@@ -128,7 +128,7 @@ $cluster->wait_applied;
 $_->sql('DROP TABLE names') foreach $second, $third;
 $first->sql(q{SELECT quorum.replicate('names')});
 $cluster->wait_applied;
-$second->sql(q{CREATE OR REPLACE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RAISE EXCEPTION 'not today'; END$$});
+$second->sql(q{UPDATE pg_proc SET prosrc = $$BEGIN RAISE EXCEPTION 'not today'; END$$ WHERE proname = 'plain'});
 goes_everywhere('a function of a unique index that fails on one node', 'names', q{INSERT INTO names VALUES (1, 'Anna')});
 $second->refuses('that node takes no writes of the table', q{INSERT INTO names VALUES (2, 'Ben')}, '55000', qr/its unique index "plain_name" is invalid.*REINDEX INDEX/s);
 $second->refuses('nor can it drop the index alone, which would let it write duplicates', q{SET quorum.ddl = 'local'; DROP INDEX plain_name}, '0A000', qr/cannot drop a unique index of replicated table "names"/);
