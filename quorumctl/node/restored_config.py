@@ -100,6 +100,8 @@ def _recorded_limits(server: Server, wanted: settings.Settings) -> settings.Sett
     """The original may have had them in a postgresql.conf that the backup lacks."""
     control = account.run([server.program("pg_controldata"), server.data], {**server.environment, "LC_ALL": "C"})
     recorded = dict(re.findall(r"^(\w+) setting: *(\w+)$", control, re.MULTILINE))
+    if recorded["max_prepared_xacts"] == recorded["max_connections"]:
+        recorded["max_prepared_xacts"] = "0"  # the library adds these itself, and they are not for users
     limits = {name: str(max(int(recorded[label]), int(wanted.get(name) or server.setting(name))))
               for label, name in RECORDED_LIMITS.items()}
     if recorded["wal_level"] == "logical" or server.setting("wal_level") == "minimal":

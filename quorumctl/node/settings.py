@@ -32,6 +32,9 @@ WILDCARDS = ("*", "0.0.0.0", "::")
 # Names the node whose archiving quorumctl has turned off; see src/replica/health/archive_check.c.
 ARCHIVING_STOPPED = "quorumctl.archiving_stopped"
 
+# Keeps the library from adding prepared transactions; see src/transaction/prepared/two_phase_guard.c.
+PLAIN_STANDBYS = "quorumctl.plain_standbys"
+
 # A member that still runs release 1.5 may have these, which this release does not know.
 REMOVED = ("quorum.defer_read_barrier", "quorum.foreign_key_actions", "quorum.independent")
 
@@ -165,6 +168,12 @@ def protect_standbys(server: Server, local: Connection, wanted: Settings, report
                 report.warn(f"{name} stays at {server.setting(name)} because this server has "
                             f"standbys; raise it to {value} after they have joined or raised theirs")
 
+        # A server that has the library already has raised max_prepared_transactions with it.
+        if "pg_quorum" not in local.setting("shared_preload_libraries"):
+            wanted[PLAIN_STANDBYS] = "on"
+            report.warn("because this server has standbys, a transaction cannot write both replicated and local "
+                        f"tables; reset {PLAIN_STANDBYS} and restart after they have joined or loaded pg_quorum")
+
 
 def of_pg_quorum(donor: Connection) -> Settings:
     return {name: value for name, value in donor.run(
@@ -187,6 +196,8 @@ def for_joiner(server: Server, donor: Connection, node: Address) -> Settings:
                 donor.major_version < 19 <= int(server.setting("server_version_num")) // 10000:
             needed *= 2
         wanted[name] = str(max(int(wanted.get(name) or server.setting(name)), needed))
+    if server.setting(PLAIN_STANDBYS) == "on":
+        wanted[PLAIN_STANDBYS] = "off"  # a copy has inherited it
     if donor.setting("wal_level") == "logical":
         wanted["wal_level"] = "logical"
     wanted.update(of_pg_quorum(donor))

@@ -61,7 +61,8 @@ sub add_standby
 	my $standby = PostgreSQL::Test::Cluster->new($name);
 	$node->backup($name);
 	$standby->init_from_backup($node, $name, has_streaming => 1);
-	$standby->append_conf('postgresql.conf', "shared_preload_libraries = ''\nhot_standby = on");
+	$standby->append_conf('postgresql.conf', "shared_preload_libraries = ''\nhot_standby = on\n"
+		  . 'max_prepared_transactions = ' . $node->sql('SHOW max_connections'));
 	$standby->start;
 	return $standby;
 }

@@ -12,6 +12,9 @@
 #include "ipc/proposals/prepared_commits.h"
 #include "transaction/prepared/two_phase_guard.h"
 
+/* Set by quorumctl if the server has standbys that may not load this library. */
+#define PLAIN_STANDBYS_SETTING "quorumctl.plain_standbys"
+
 static int	configured;			/* max_prepared_transactions, before it was raised */
 
 /* A reload compares the file's value with the variable, and would ask for a restart. */
@@ -35,17 +38,32 @@ show_setting(void)
 
 /*
  * A standby needs as many places as its primary.  It has at least as many connections, so with this
- * library it gets them by the same rule.
+ * library it gets them by the same rule.  Without it, it would stop replaying.
  */
 void
 two_phase_guard_init(void)
 {
 	struct config_int *setting = TYPED_SETTING(int, find_builtin_setting("max_prepared_transactions", PGC_INT));
+	const char *plain_standbys = GetConfigOption(PLAIN_STANDBYS_SETTING, true, false);
 
 	configured = max_prepared_xacts;
+	if (plain_standbys != NULL && strcmp(plain_standbys, "on") == 0)
+		return;
 	max_prepared_xacts = Max(configured, MaxConnections);
 	setting->check_hook = check_setting;
 	setting->show_hook = show_setting;
+}
+
+void
+two_phase_guard_check_room(void)
+{
+	if (max_prepared_xacts == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot commit replicated and local changes in one transaction on this server"),
+				 errdetail("That needs prepared transactions, which would stop standbys that do not load pg_quorum."),
+				 errhint("Load pg_quorum on all standbys. Then run ALTER SYSTEM RESET %s, and restart this server.",
+						 PLAIN_STANDBYS_SETTING)));
 }
 
 void

@@ -15,6 +15,9 @@
 /* Call in _PG_init, before the server sizes its shared memory. */
 extern void two_phase_guard_init(void);
 
+/* Raises 55000 if the server has no places, for the sake of its standbys. */
+extern void two_phase_guard_check_room(void);
+
 extern void two_phase_guard_utility(UtilityCall *call);
 extern void two_phase_guard_xact(XactEvent event);
 
