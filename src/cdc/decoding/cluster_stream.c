@@ -50,6 +50,10 @@ static struct
 	bool		is_met;			/* the WAL has shown the end of `index`, and no gap since */
 	bool		is_open;		/* the plugin has begun a transaction for the next entry */
 	ReorderBufferTXN txn;		/* that transaction */
+	bool		is_prepared;	/* the local transaction has MARKER_PREPARED */
+	uint64		announced_index;	/* by the latest MARKER_PREPARED_END */
+	bool		awaits_prepared;	/* that entry's transaction has yet to commit */
+	bool		awaits_marker;	/* the open entry's transaction has committed as an orphan */
 	ChangeFilter filter;
 	List	   *warned_tables;	/* Oid */
 	List	   *local_publications; /* names; see check_publications() */
@@ -341,7 +345,7 @@ end_entry(LogicalDecodingContext *ctx, const ReorderBufferTXN *txn, uint64 index
 		ctx->write_location = stream.txn.end_lsn;
 		ctx->end_xact = true;
 		plugin.commit_cb(ctx, &stream.txn, stream.txn.final_lsn);
-		stream.is_open = false;
+		stream.is_open = stream.awaits_marker = false;
 	}
 	message_positions_end_entry(ctx, index);
 
@@ -360,7 +364,8 @@ lose_position(const Marker *marker)
 						"The node has since copied its tables from another node in a resync." :
 						"Its WAL lacks later changes, because a table was quarantined, an entry was "
 						"skipped with quorum.skip_entry(), or quorum.cluster_slots was off.");
-	stream.is_met = false;
+	stream.is_met = stream.awaits_prepared = false;
+	stream.announced_index = 0;
 }
 
 static void
@@ -374,7 +379,20 @@ cluster_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr l
 		return;
 	change_filter_note_marker(&stream.filter, &marker);
 	if (marker.kind == MARKER_ENTRY_END)
-		end_entry(ctx, txn, marker.index);
+	{
+		/* If a backend fails after its announcement, the apply worker marks the entry again. */
+		if (marker.index != stream.announced_index || stream.awaits_prepared)
+			end_entry(ctx, txn, marker.index);
+		stream.announced_index = 0;
+		stream.awaits_prepared = false;
+	}
+	else if (marker.kind == MARKER_PREPARED_END)
+	{
+		stream.announced_index = marker.index;
+		stream.awaits_prepared = true;
+	}
+	else if (marker.kind == MARKER_PREPARED)
+		stream.is_prepared = true;
 	else if (marker.kind == MARKER_COPY || marker.kind == MARKER_GAP)
 		lose_position(&marker);
 	else if (marker.kind == MARKER_MESSAGE && is_sending() && plugin.message_cb != NULL)
@@ -391,12 +409,20 @@ cluster_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr l
 static void
 cluster_begin(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
 {
+	stream.is_prepared = false;
 }
 
 static void
 cluster_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr commit_lsn)
 {
-	if (stream.is_open)
+	if (stream.is_prepared && stream.awaits_prepared)
+	{
+		stream.awaits_prepared = false;
+		end_entry(ctx, txn, stream.announced_index);
+	}
+	else if (stream.is_prepared)
+		stream.awaits_marker = stream.is_open;	/* an orphan */
+	else if (stream.is_open && !stream.awaits_marker)
 		cannot_continue("A replicated table was changed on this node outside of the log.");
 }
 

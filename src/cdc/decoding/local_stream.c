@@ -19,6 +19,7 @@
 #include "cdc/decoding/decoding_context.h"
 #include "cdc/decoding/local_stream.h"
 #include "cdc/decoding/publication_tables.h"
+#include "ipc/proposals/prepared_commits.h"
 #include "log/markers/markers.h"
 
 /* A process decodes one slot at a time. */
@@ -189,6 +190,14 @@ local_stream_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecP
 	plugin.stream_commit_cb(ctx, txn, commit_lsn);
 }
 
+/* A slot with two_phase gets our prepared transactions as ordinary ones, when they commit. */
+static bool
+local_filter_prepare(LogicalDecodingContext *ctx, TransactionId xid, const char *name)
+{
+	return prepared_commit_name_is_reserved(name) ||
+		(plugin.filter_prepare_cb != NULL && plugin.filter_prepare_cb(ctx, xid, name));
+}
+
 void
 local_stream_wrap(OutputPluginCallbacks *callbacks, const char *other_node)
 {
@@ -210,6 +219,9 @@ local_stream_wrap(OutputPluginCallbacks *callbacks, const char *other_node)
 	callbacks->change_cb = local_change;
 	callbacks->truncate_cb = local_truncate;
 	callbacks->message_cb = local_message;
+
+	if (plugin.prepare_cb != NULL)
+		callbacks->filter_prepare_cb = local_filter_prepare;
 
 	/* Any callback for streaming would tell the server that the plugin can stream. */
 	if (plugin.stream_change_cb == NULL || plugin.stream_commit_cb == NULL)

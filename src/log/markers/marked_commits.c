@@ -44,6 +44,8 @@ static MarkedCommits *shared = NULL;	/* NULL if the setting is off */
 
 /* Of the current transaction. */
 static bool is_open = false;
+static bool is_prepared = false;
+static XLogRecPtr prepared_commit_end = InvalidXLogRecPtr;
 static bool has_break = false;
 static uint64 gap_index = 0;
 static uint64 last_index = 0;	/* marked after any break; 0: none */
@@ -122,8 +124,33 @@ mark_entry_end(uint64 index)
 		mark_gap(index);
 		return;
 	}
-	write_marker(MARKER_ENTRY_END, index);
+	write_marker(is_prepared ? MARKER_PREPARED_END : MARKER_ENTRY_END, index);
 	last_index = index;
+}
+
+void
+mark_prepared(void)
+{
+	is_prepared = writes_markers();
+	if (is_prepared)
+		marker_write(&(Marker) {.kind = MARKER_PREPARED});
+}
+
+void
+marked_commits_note_prepared_commit(void)
+{
+	if (is_prepared)
+		prepared_commit_end = XactLastCommitEnd;
+}
+
+void
+marked_commits_forget(void)
+{
+	if (shared == NULL)
+		return;
+	SpinLockAcquire(&shared->mutex);
+	shared->first = shared->next;
+	SpinLockRelease(&shared->mutex);
 }
 
 void
@@ -146,6 +173,8 @@ mark_copy_end(uint64 index)
 static void
 end_transaction(bool is_committed)
 {
+	XLogRecPtr	end_lsn = is_prepared ? prepared_commit_end : XactLastCommitEnd;
+
 	SpinLockAcquire(&shared->mutex);
 	if (is_committed && has_break)
 	{
@@ -153,10 +182,10 @@ end_transaction(bool is_committed)
 		shared->last_gap = Max(shared->last_gap, gap_index);
 	}
 	if (is_committed && last_index != 0)
-		shared->ring[shared->next++ % RING_SIZE] = (MarkedCommit) {last_index, XactLastCommitEnd};
+		shared->ring[shared->next++ % RING_SIZE] = (MarkedCommit) {last_index, end_lsn};
 	shared->open_since = InvalidXLogRecPtr;
 	SpinLockRelease(&shared->mutex);
-	is_open = has_break = false;
+	is_open = is_prepared = has_break = false;
 	last_index = gap_index = 0;
 }
 
@@ -174,6 +203,7 @@ marked_commits_at_abort(void)
 		changes_set_reloading(false);
 	if (is_open)
 		end_transaction(false);
+	is_prepared = false;
 }
 
 void

@@ -42,6 +42,13 @@ extern uint64 marked_commits_last_gap(void);
 /* After the last change of each entry whose verdict is APPLY.  Marks a gap if it has to. */
 extern void mark_entry_end(uint64 index);
 
+/* In a mixed transaction: before its PREPARE, and right after its backend's COMMIT PREPARED. */
+extern void mark_prepared(void);
+extern void marked_commits_note_prepared_commit(void);
+
+/* Before the commit of an orphan, whose marker follows later.  No new slot may begin between the two. */
+extern void marked_commits_forget(void);
+
 /* No consumer may go on from an earlier position to this entry or beyond. */
 extern void mark_gap(uint64 index);
 

@@ -107,6 +107,8 @@ marker_parse(bool transactional, const char *prefix, Size size, const char *byte
 	switch (marker->kind)
 	{
 		case MARKER_ENTRY_END:
+		case MARKER_PREPARED:
+		case MARKER_PREPARED_END:
 		case MARKER_COPY:
 		case MARKER_GAP:
 		case MARKER_ORIGIN:

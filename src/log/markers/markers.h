@@ -24,6 +24,15 @@ typedef enum MarkerKind
 	MARKER_ENTRY_END = 'E',
 
 	/*
+	 * The current transaction will be prepared.  Its entry's index is not known yet, so another
+	 * transaction marks the end: its backend just before it commits, or the apply worker afterwards.
+	 */
+	MARKER_PREPARED = 'P',
+
+	/* The entry `index` ends with the commit of the next transaction that has MARKER_PREPARED. */
+	MARKER_PREPARED_END = 'e',
+
+	/*
 	 * The tables are being replaced by a copy as of `index`, which no slot can follow.  Also written
 	 * if quorum.cluster_slots is off.
 	 */
@@ -52,7 +61,7 @@ typedef enum MarkerKind
 typedef struct Marker
 {
 	MarkerKind	kind;
-	uint64		index;			/* of ENTRY_END, COPY and GAP; otherwise 0 */
+	uint64		index;			/* of ENTRY_END, PREPARED_END, COPY and GAP; otherwise 0 */
 	Oid			relid;			/* of FILL_BEGIN and FILL_END */
 
 	/* Of MESSAGE.  They point into the bytes that were parsed. */

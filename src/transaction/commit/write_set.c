@@ -136,7 +136,7 @@ orders_databases(void)
 }
 
 void
-write_set_encode(StringInfo payload, const WriteSetHeader *chunks)
+write_set_encode(StringInfo payload, const WriteSetHeader *chunks, bool is_prepared)
 {
 	uint32		key_count;
 	uint32		change_count = 0;
@@ -152,9 +152,14 @@ write_set_encode(StringInfo payload, const WriteSetHeader *chunks)
 		writeset_put_pieces(payload, chunks);
 	if (quorum_token[0] != '\0')
 		change_count += token_rows_put_owner(payload);
+
+	/* For an orphan the apply worker needs the progress alone, and cannot skip every kind of change. */
+	if (is_prepared)
+		change_count += subscription_progress_put(payload);
 	if (chunks == NULL)
 		change_count += put_changes(payload);
-	change_count += subscription_progress_put(payload);
+	if (!is_prepared)
+		change_count += subscription_progress_put(payload);
 	change_count += xid_floor_put(payload);
 	writeset_finish(payload, base, (chunks != NULL ? WRITESET_PIECES : 0) | (orders_databases() ? WRITESET_ALONE : 0),
 					quorum_token[0] != '\0' ? commit_token_hash(quorum_token) : 0,

@@ -29,7 +29,7 @@ extern Size write_set_read(char *buffer, Size size);
  * Encodes the entry that is certified: the keys, and either all changes or, if `chunks` is not
  * NULL, references to their chunks.  The buffer is allocated in the current memory context.
  */
-extern void write_set_encode(StringInfo payload, const WriteSetHeader *chunks);
+extern void write_set_encode(StringInfo payload, const WriteSetHeader *chunks, bool is_prepared);
 
 /*
  * Lets certification ignore conflicts with other transactions of this node, since local locks keep

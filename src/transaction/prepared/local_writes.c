@@ -28,6 +28,7 @@
 #include "base/util/compat.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/capture/effects/local_effects.h"
 #include "transaction/capture/keys/lock_guard.h"
 #include "transaction/capture/rows/written_tables.h"
 #include "transaction/prepared/local_writes.h"
@@ -174,6 +175,10 @@ transaction_has_local_changes(void)
 
 	/* A database that begins to be replicated takes its definitions along. */
 	if (has_local_ddl() && !database_state_is_changing())
+		return true;
+
+	/* With cluster slots, logical messages are part of the entry. */
+	if (local_effects_send_messages() && !quorum_cluster_slots && !database_is_replicated())
 		return true;
 	if (!written_counts_are_reliable())
 		return true;

@@ -4,8 +4,8 @@
  *	  back.  Together with a write set they make it a mixed transaction.
  *
  * These count: rows of permanent tables that are not replicated, and DDL that is not replicated.  In a
- * database with marked tables, large objects and other direct changes of catalogs count too.  Temporary
- * objects, the rows of unlogged tables, statistics and our own tables do not.
+ * database with marked tables, large objects, other direct changes of catalogs and logical messages count
+ * too.  Temporary objects, the rows of unlogged tables, statistics and our own tables do not.
  */
 #ifndef QUORUM_LOCAL_WRITES_H
 #define QUORUM_LOCAL_WRITES_H

@@ -8,6 +8,8 @@
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "replication/logicallauncher.h"
+#include "replication/logicalworker.h"
+#include "replication/origin.h"
 #include "replication/syncrep.h"
 #include "storage/proc.h"
 #include "storage/sinval.h"
@@ -21,6 +23,7 @@
 #include "base/node/shmem.h"
 #include "base/util/commit_memory.h"
 #include "base/util/compat.h"
+#include "base/util/compat_replication.h"
 #include "base/util/lock_blockers.h"
 #include "base/util/own_locks.h"
 #include "base/util/pending_notifications.h"
@@ -31,9 +34,11 @@
 #include "ipc/proposals/prepared_commits.h"
 #include "ipc/proposals/turn.h"
 #include "ipc/reads/read_round.h"
+#include "log/markers/marked_commits.h"
 #include "transaction/prepared/block_commit.h"
 #include "transaction/prepared/mixed_commit.h"
 #include "transaction/prepared/temporary_objects.h"
+#include "transaction/prepared/two_phase_guard.h"
 #include "transaction/sessions/session_signal.h"
 
 #define PLACE_POLL_MS 10
@@ -56,6 +61,7 @@ static struct
 	AbortMark	mark;
 	Oid			user;			/* to return to */
 	int			synchronous_commit;
+	XLogRecPtr	origin_lsn;		/* of the session's replication origin, while it is hidden */
 }			own;
 
 /* ---- refusals ---- */
@@ -73,6 +79,8 @@ refuse(const char *reason)
 void
 mixed_commit_check(void)
 {
+	two_phase_guard_check_room();
+
 	/* The second transaction writes these tables, and must not wait for the first. */
 	if (own_locks_include(position_ring_relid(), ShareLock) ||
 		(quorum_token[0] != '\0' && own_locks_include(service_table_relid(SERVICE_TOKEN), ShareLock)))
@@ -85,8 +93,11 @@ mixed_commit_check(void)
 	/* The apply worker can end prepared transactions only in its own database. */
 	if (own_database_tag() != 0)
 		refuse("That is possible only in the database that quorum.database names.");
+
+	/* See block_commit.h.  A subscription's parallel worker ends its blocks without a statement. */
 	if (IsTransactionBlock() && !block_commit_is_running())
-		refuse("Some of its changes were made only at COMMIT, too late to commit all of them atomically.");
+		refuse(IsLogicalWorker() ? "That is not possible while the subscription has streaming = parallel." :
+			   "Some of its changes were made only at COMMIT, too late to commit all of them atomically.");
 }
 
 /* Called for each message of the server's PREPARE. */
@@ -187,12 +198,17 @@ mixed_commit_prepare(PreparedId id)
 
 	Assert(own.stage == STAGE_NONE && !IsSubTransaction());
 	temporary_objects_before_prepare();
+	mark_prepared();
 	pending_notifications_withdraw();
 	own.synchronous_commit = synchronous_commit;
 	own_prepared_commit = take_place(id);
 	own.stage = STAGE_PREPARING;
 	commit_memory_move(TopMemoryContext);
 	lock_blockers_stand_for(LOCAL_XID(MyProc));
+
+	/* PREPARE and ROLLBACK PREPARED would advance a subscription, which would then skip the transaction. */
+	own.origin_lsn = SESSION_ORIGIN_LSN;
+	SESSION_ORIGIN_LSN = InvalidXLogRecPtr;
 	prepare_transaction();
 
 	/* SET LOCAL has ended.  The role owns the idempotency key, and decides what an error may show. */
@@ -228,6 +244,7 @@ mixed_commit_finish(void)
 	/* Invariant 3.  COMMIT PREPARED follows in the WAL, and flushes this commit too. */
 	Assert(own.stage == STAGE_PREPARED);
 	(void) become(own.user);
+	SESSION_ORIGIN_LSN = own.origin_lsn;
 	set_local("synchronous_commit", "off");
 	CommitTransactionCommand();
 
@@ -238,6 +255,7 @@ mixed_commit_finish(void)
 	prepared_commit_finish(own_prepared_commit, true);
 	own_prepared_commit = NULL;
 	own.stage = STAGE_DONE;
+	marked_commits_note_prepared_commit();
 	commit_memory_move(TopTransactionContext);
 	if (own.changes_catalogs)
 	{

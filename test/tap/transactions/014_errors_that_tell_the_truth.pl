@@ -42,7 +42,7 @@ $cluster->wait_applied;
 		SET deadlock_timeout = '10ms';
 		CREATE TEMP TABLE scratch (id int) ON COMMIT DELETE ROWS;
 		SELECT relnamespace::regnamespace || '.' || relname FROM pg_class WHERE oid = 'scratch'::regclass});
-	$session->run('BEGIN; INSERT INTO t VALUES (1, 1); INSERT INTO scratch VALUES (1); UPDATE local SET id = 1');
+	$session->run('BEGIN; INSERT INTO t VALUES (1, 1); INSERT INTO scratch VALUES (1); SELECT FROM local FOR UPDATE');
 	$blocker->run("SET deadlock_timeout = '1min'; BEGIN; LOCK TABLE $table IN ACCESS SHARE MODE");
 	$blocker->send('UPDATE local SET id = 1');
 	QuorumCluster::wait_until(

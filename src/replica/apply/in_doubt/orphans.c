@@ -90,6 +90,7 @@ commit_orphan(PreparedCommit *commit, bool has_position)
 	/* Rule 4: before any snapshot can see the rows. */
 	if (has_position)
 		turn_note_early_commit(index);
+	marked_commits_forget();
 	finish(commit, true);
 }
 

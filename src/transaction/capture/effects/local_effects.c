@@ -31,6 +31,12 @@ local_effects_need_flushed_commit(void)
 							  SESSION_ORIGIN != DoNotReplicateId);
 }
 
+bool
+local_effects_send_messages(void)
+{
+	return sends_messages;
+}
+
 pg_attribute_hot int
 local_effects_sequence_calls(void)
 {

@@ -21,6 +21,9 @@
 /* Must the transaction's local commit be flushed? */
 extern bool local_effects_need_flushed_commit(void);
 
+/* Has it called pg_logical_emit_message()? */
+extern bool local_effects_send_messages(void);
+
 /* The kinds of calls made, for sequence_commit.c.  PostgreSQL does not report the sequence. */
 #define SEQUENCE_CALL_NEXTVAL 1
 #define SEQUENCE_CALL_SETVAL 2
