@@ -10,11 +10,13 @@ use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.check_interval = 0\n");
 my ($n1, $n2) = $cluster->nodes;
+$cluster->wait_for_newest_log_format;
 my %options = (
 	limited => 'MAXVALUE 999999',
 	stepped => 'INCREMENT 1000000',
 	falling => 'INCREMENT -3',
 	cached => 'MAXVALUE 999999 CACHE 20',
+	mixed => 'MAXVALUE 999999 CACHE 20',    # its transactions also write a local table
 	cycling => 'MAXVALUE 3 CYCLE');
 my @custom = sort keys %options;
 $n1->sql(<<'SQL');
@@ -74,6 +76,7 @@ $n2->without_apply(sub {
 foreach my $table (@custom)
 {
 	my $insert = "INSERT INTO $table DEFAULT VALUES";
+	$insert = "WITH own AS (INSERT INTO own DEFAULT VALUES) $insert" if $table eq 'mixed';
 	$_->run("BEGIN; $insert") foreach $one, $two;
 	$one->run('COMMIT');
 	is(outcome($two, 'COMMIT'), '40001', "$table: of two servers that draw at once, one fails");
@@ -85,6 +88,7 @@ foreach my $table (@custom)
 		stepped => '1 1000001 2000001 3000001 4000001 5000001',
 		falling => '-1 -4 -7 -10 -13 -16',
 		cached => '1 21 2 22 3 23',
+		mixed => '1 21 2 22 3 23',
 		cycling => '1 2 3 1 2 3');
 	is($numbers, $expected{$table}, 'its retry and later rows get the numbers that one server would give');
 }
@@ -115,6 +119,18 @@ foreach my $case (
 	is(outcome($two, "$book; COMMIT"), $expected, "$second after $first on another server");
 	like($two->error, qr/written under advisory lock (?:7|\(1, -2\))\n/, 'the error names the lock') if $expected ne '00000';
 	$two->run('SELECT pg_advisory_unlock_all()');
+}
+
+# These are prepared before they are proposed.
+my $mixed_booking = "INSERT INTO own DEFAULT VALUES; $book; COMMIT";
+foreach my $lock ('xact_lock(7)', 'lock(7)')
+{
+	$_->run("BEGIN; SELECT pg_advisory_$lock; $count") foreach $one, $two;
+	$one->run($mixed_booking);
+	is(outcome($two, $mixed_booking), '40001', "$lock also excludes transactions with local changes");
+	like($two->error, qr/written under advisory lock 7\n/, 'and is named');
+	is(outcome($one, "BEGIN; $mixed_booking"), '00000', 'the winner goes on');
+	$_->run('SELECT pg_advisory_unlock_all()') foreach $one, $two;
 }
 
 my $locked_booking = "BEGIN; SELECT pg_advisory_xact_lock(7); $count; $book; COMMIT";

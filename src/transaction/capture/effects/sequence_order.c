@@ -47,6 +47,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
+#include "base/util/commit_memory.h"
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
 #include "base/util/own_locks.h"
@@ -65,8 +66,9 @@ static LocalTransactionId transaction = InvalidLocalTransactionId;
 static uint64 base = 0;			/* rule 3 */
 static bool base_is_final = false;
 
-/* The relations that the last aborted transaction had locked like a sequence, in TopMemoryContext. */
-static List *locked_at_abort = NIL;
+/* Rule 4: relations from which a transaction may have drawn without committing, in TopMemoryContext. */
+static List *uncertified = NIL;
+static bool is_certifying = false;	/* the list is that of the transaction that is committing */
 
 /* ---- rule 2 ---- */
 
@@ -126,12 +128,21 @@ forget_uncertified_values(void)
 	FormData_pg_sequence definition;
 	ListCell   *cell;
 
-	foreach(cell, locked_at_abort)
+	foreach(cell, uncertified)
 		if (sequence_definition(lfirst_oid(cell), &definition) && definition.seqcache > 1 &&
 			table_of_key(&definition) != NULL)
 			ResetSequenceCaches();
-	list_free(locked_at_abort);
-	locked_at_abort = NIL;
+	list_free(uncertified);
+	uncertified = NIL;
+}
+
+static void
+note_uncertified(const List *relids)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
+
+	uncertified = list_concat_unique_oid(uncertified, relids);
+	MemoryContextSwitchTo(old_context);
 }
 
 static bool
@@ -180,11 +191,15 @@ sequence_order_certify(const FormData_pg_sequence *definition, int64 position)
 	if (table == NULL)
 		return false;
 
+	/* If the transaction is prepared, its abort no longer finds the lock. */
+	note_uncertified(list_make1_oid(definition->seqrelid));
+	is_certifying = true;
+
 	/*
 	 * Versioned keys conflict only if their versions differ, which here are the nodes' IDs.  Apply moves
 	 * a sequence by whole steps.  So positions with different remainders never meet, unless they cycle.
 	 */
-	keys = MemoryContextAlloc(TopTransactionContext, sizeof(VersionedKeys));
+	keys = MemoryContextAlloc(commit_memory(), sizeof(VersionedKeys));
 	keys->hash = hash_combine64(SEQUENCE_KEYS, definition->seqcycle ? 0 :
 								((uint64) position - (uint64) PG_INT64_MIN) % step);
 	keys->version = (uint16) shmem_node_id();
@@ -197,16 +212,22 @@ sequence_order_certify(const FormData_pg_sequence *definition, int64 position)
 	return true;
 }
 
+pg_attribute_hot void
+sequence_order_commit(void)
+{
+	if (is_certifying)
+	{
+		list_free(uncertified);
+		uncertified = NIL;
+	}
+	is_certifying = false;
+}
+
 /* The catalogs cannot be read now, so the next transaction looks for sequences among the relations. */
 void
 sequence_order_abort(void)
 {
-	MemoryContext old_context;
-
-	/* MyProc has no transaction ID any more to compare with.  One that has drawn has emptied the list. */
-	if (transaction == InvalidLocalTransactionId || locked_at_abort != NIL)
-		return;
-	old_context = MemoryContextSwitchTo(TopMemoryContext);
-	locked_at_abort = own_locks_list(RowExclusiveLock);
-	MemoryContextSwitchTo(old_context);
+	is_certifying = false;
+	if (transaction != InvalidLocalTransactionId)
+		note_uncertified(own_locks_list(RowExclusiveLock));
 }

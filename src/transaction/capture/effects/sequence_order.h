@@ -21,7 +21,8 @@ extern void sequence_order_note_start(bool may_draw);
 /* Rule 3, at COMMIT, for a sequence that the transaction has used.  Returns whether it needs a key. */
 extern bool sequence_order_certify(const FormData_pg_sequence *definition, int64 position);
 
-/* After an abort.  The transaction must still hold its locks. */
+/* After COMMIT, and after an abort.  The transaction must still hold its locks. */
+extern void sequence_order_commit(void);
 extern void sequence_order_abort(void);
 
 #endif							/* QUORUM_SEQUENCE_ORDER_H */
