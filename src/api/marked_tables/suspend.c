@@ -225,12 +225,18 @@ check_caller_may_resume(void)
 
 /* Rule 3.  The caller's word holds for one resync, so a call that comes too early leaves nothing behind. */
 static void
-resume_late(uint64 table_id)
+resume_late(uint64 table_id, bool overwrite)
 {
 	ResyncResult result;
 	const char *set_aside;
 
 	check_caller_may_resume();
+	if (replicated_tables_quarantined() && !overwrite)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot resume the tables on a node that has a quarantined table"),
+				 errdetail("The call would replace the rows of that table too, and the majority can be wrong."),
+				 errhint("Save those rows, and call quorum.resume_tables(overwrite => true).")));
 	if (!resync_request_submit(&(ResyncRequest) {.is_upgraded = true}))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
@@ -292,7 +298,7 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 	late_id = resync_state_late_table();
 	if (suspended_table_has_id(late_id))
 	{
-		resume_late(late_id);
+		resume_late(late_id, marking.overwrite);
 		PG_RETURN_VOID();
 	}
 	begin_call();
