@@ -193,9 +193,10 @@ compare_copy(void *argument)
 		comparison->difference = suspension_other_defaults(relid, comparison->table);
 }
 
-void
+List *
 suspension_require_definitions(const Marking *resumed)
 {
+	List	   *with_copy = NIL;
 	const char *other_names;
 	ListCell   *cell;
 
@@ -219,7 +220,9 @@ suspension_require_definitions(const Marking *resumed)
 			comparison.difference = psprintf("The new definition cannot be created here: %s.", error->message);
 		if (comparison.difference != NULL)
 			suspension_report_late(psprintf("Table \"%s\": %s", comparison.table->table_name, comparison.difference));
+		with_copy = lappend(with_copy, lfirst(cell));
 	}
+	return with_copy;
 }
 
 void

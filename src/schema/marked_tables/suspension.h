@@ -45,8 +45,11 @@ pg_noreturn extern void suspension_report_late(const char *reason);
 /* The detail of that error; NULL for any other. */
 extern const char *suspension_stops_apply(const ErrorData *error);
 
-/* In a resync: locks the suspended tables, and raises an error unless they are defined like the resumed ones. */
-extern void suspension_require_definitions(const Marking *resumed);
+/*
+ * In a resync: locks the suspended tables, and raises an error unless they are defined like the resumed ones.
+ * Returns those of the latter (NewTable *) that have a copy here.
+ */
+extern List *suspension_require_definitions(const Marking *resumed);
 
 /* Makes the suspended tables outdated copies, which the resync fills in place (tables/definitions/name_conflicts.h). */
 extern void suspension_leave_copies(void);
