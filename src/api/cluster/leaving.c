@@ -29,6 +29,7 @@
 #include "utils/timestamp.h"
 
 #include "api/cluster/commits_in_doubt.h"
+#include "api/cluster/join_upgrade.h"
 #include "api/cluster/leaving.h"
 #include "api/cluster/membership.h"
 #include "api/cluster/removal.h"
@@ -333,6 +334,7 @@ forget_tables(void)
 		replicated_schemas_invalidate();
 	}
 	database_capture_set_complete(false);	/* also if the list has been lost */
+	note_upgrades_before_leaving();
 	replicated_tables_visit(forget_table);
 	suspended_tables_release_all();
 	adoption_cancel();
