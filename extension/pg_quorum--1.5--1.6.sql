@@ -176,6 +176,16 @@ INSERT INTO quorum.doubtful_table
 		AND conrelid NOT IN (SELECT relation FROM quorum.replicated_table);
 DROP TABLE quorum.removed_key;
 
+DROP FUNCTION quorum.resync(text, bool);
+CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false,
+							  keep_references bool DEFAULT false)
+	RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_resync' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.resync(text, bool, bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.resync(text, bool, bool) TO quorum_admin;
+COMMENT ON FUNCTION quorum.resync(text, bool, bool) IS
+	'replaces this node''s replicated definitions and rows with those of another node';
+
 /* ---- overwrite ---- */
 
 /* No command renames a parameter, and a new function would lack the administrator's grants. */

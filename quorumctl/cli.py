@@ -205,6 +205,7 @@ def create_parser() -> argparse.ArgumentParser:
     sub.add_argument("node")
     sub.add_argument("--donor", metavar="NODE")
     flag(sub, "--drop-local-objects", "drop local objects that are in the way")
+    flag(sub, "--keep-references", "let local rows keep their foreign keys to marked rows that have changed")
 
     sub = command(operations.remove, "remove a node from the cluster; it keeps its data")
     sub.add_argument("node")

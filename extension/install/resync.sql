@@ -5,12 +5,13 @@
 
 /* ---- on the node that copies ---- */
 
-CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false)
+CREATE FUNCTION quorum.resync(donor text DEFAULT NULL, drop_local_objects bool DEFAULT false,
+							  keep_references bool DEFAULT false)
 	RETURNS void
 	AS 'MODULE_PATHNAME', 'quorum_resync' LANGUAGE C VOLATILE;
-REVOKE ALL ON FUNCTION quorum.resync(text, bool) FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION quorum.resync(text, bool) TO quorum_admin;
-COMMENT ON FUNCTION quorum.resync(text, bool) IS
+REVOKE ALL ON FUNCTION quorum.resync(text, bool, bool) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.resync(text, bool, bool) TO quorum_admin;
+COMMENT ON FUNCTION quorum.resync(text, bool, bool) IS
 	'replaces this node''s replicated definitions and rows with those of another node';
 
 CREATE FUNCTION quorum.clone_request(OUT is_pending bool, OUT entry_fails bool) RETURNS record

@@ -63,6 +63,7 @@ def resync(arguments: argparse.Namespace, report: Report) -> Exit:
     member = cluster.member(arguments.node)
     if arguments.donor is not None:
         cluster.member(arguments.donor)
+    consent = ", keep_references => true" if arguments.keep_references else ""      # extension 1.5 lacks it
     with cluster.connect(member) as node, node.another() as watcher:
         if not report.step(f"replace the replicated data of {arguments.node} with that of "
                            f"{arguments.donor or 'another node'}"):
@@ -70,7 +71,7 @@ def resync(arguments: argparse.Namespace, report: Report) -> Exit:
         while True:
             try:
                 node.run_watched(lambda: clusters.show_progress(watcher, report),
-                                 "SELECT quorum.resync(%s, %s)", arguments.donor,
+                                 f"SELECT quorum.resync(%s, %s{consent})", arguments.donor,
                                  arguments.drop_local_objects)
                 break
             except Failure as failure:

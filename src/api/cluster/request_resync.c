@@ -96,6 +96,8 @@ quorum_resync(PG_FUNCTION_ARGS)
 	ResyncRequest request = {.may_drop_local_objects = !PG_ARGISNULL(1) && PG_GETARG_BOOL(1)};
 	ResyncResult result;
 
+	/* Extension 1.5 lacks that argument. */
+	request.keeps_references = PG_NARGS() > 2 && !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
 	require_membership(&identity);
 	require_workers();
 	if (identity.is_witness)

@@ -112,14 +112,28 @@ append_comparison(StringInfo query, const ForeignKey *key, int i, const char *va
 	Oid			type;
 	int32		modifier;
 	Oid			collation;
+	Oid			local_type;
+	Oid			local_collation;
 
 	get_atttypetypmodcoll(key->referenced, key->to[i], &type, &modifier, &collation);
-	if (OidIsValid(collation) && !get_collation_isdeterministic(collation))
+	get_atttypetypmodcoll(key->referencing, key->from[i], &local_type, &modifier, &local_collation);
+	if (OidIsValid(collation) && collation != local_collation)
 		value = psprintf("(%s COLLATE %s)", value, generate_collation_name(collation));
 	appendStringInfoString(query, " AND ");
 	generate_operator_clause(query, value, type, key->operators[i],
-							 psprintf("f.%s", column_name(key->referencing, key->from[i])),
-							 get_atttype(key->referencing, key->from[i]));
+							 psprintf("f.%s", column_name(key->referencing, key->from[i])), local_type);
+}
+
+char *
+join_with_referenced_rows(const ForeignKey *key)
+{
+	StringInfoData query;
+
+	initStringInfo(&query);
+	appendStringInfo(&query, "FROM %s f, %s p WHERE true", table_in_query(key->referencing), table_in_query(key->referenced));
+	for (int i = 0; i < key->count; i++)
+		append_comparison(&query, key, i, psprintf("p.%s", column_name(key->referenced, key->to[i])));
+	return query.data;
 }
 
 /* ---- TRUNCATE ---- */

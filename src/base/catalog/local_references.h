@@ -34,6 +34,9 @@ extern List *local_keys_of(Relation table);
 /* For people, and so as short as possible. */
 extern char *query_for_orphans(const ForeignKey *key);
 
+/* FROM and WHERE for the local rows, as f, with the rows that they reference, as p. */
+extern char *join_with_referenced_rows(const ForeignKey *key);
+
 /* Raises 23503 if any local row references the table. */
 extern void refuse_referenced_truncation(Relation table);
 

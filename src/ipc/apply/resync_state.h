@@ -17,6 +17,7 @@ typedef struct ResyncRequest
 {
 	uint32		donor_id;		/* 0: any node that is fit */
 	bool		may_drop_local_objects;
+	bool		keeps_references;
 	bool		is_upgraded;	/* it comes from quorum.resume_tables() */
 } ResyncRequest;
 
