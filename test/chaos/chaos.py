@@ -70,6 +70,8 @@ def run_episodes(oracles, rng, options, cleanup):
     cluster, journal = oracles.cluster, oracles.journal
     consumer = cluster.layout.slots and cleanup.enter_context(contextlib.closing(Consumer(cluster)))
     publisher = cluster.layout.subscription and cleanup.enter_context(contextlib.closing(Publisher(cluster)))
+    if cluster.layout.setup == 'marked':
+        cleanup.enter_context(contextlib.closing(cluster.key_operator.start()))
     oracles.receipts.create()
     for number in range(1, options.episodes + 1):
         journal.place = f'episode {number}'

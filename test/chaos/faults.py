@@ -514,7 +514,10 @@ def write_mode(nemesis, node):
 def resync(nemesis, node):
     if node in nemesis.cluster.data_nodes and nemesis.leader_other_than(node) and nemesis.may_lose_data(node):
         nemesis.cluster.may_copy.add(node)
-        node.attempt(f"SELECT quorum.resync(drop_local_objects => {nemesis.cluster.layout.setup == 'other'})")
+        setup = nemesis.cluster.layout.setup
+        result = node.attempt(f"SELECT quorum.resync(drop_local_objects => {setup == 'other'})")
+        if result is None and setup == 'marked':
+            nemesis.cluster.key_operator.resync(node)
 
 
 @fault(changes_members=True, fits=lambda layout: layout.setup == 'server')

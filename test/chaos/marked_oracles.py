@@ -121,17 +121,18 @@ class MarkedOracles(Oracles):
             self.journal.report('local', 'a local row refers to no account', (node.name, rows))
 
     def _check_foreign_key_has_acted(self, node):
-        orphans = 'FROM site.post WHERE member NOT IN (TABLE member)'
+        own = '(TABLE site.post UNION ALL TABLE site.dues) own'
+        is_orphan = 'member NOT IN (SELECT id FROM member)'
         reported = f"SELECT FROM quorum.problems WHERE node_name = '{node.name}' AND problem = 'orphaned_rows'"
 
-        # A resync only reports the orphans that it leaves.
-        def is_settled():
-            return not node.sql(f'SELECT {orphans}') or node in self.cluster.may_copy and node.sql(reported)
-
-        if not wait_for(is_settled):
-            self.journal.report('local', 'ON DELETE CASCADE has left rows', node.name)
-        node.sql(f'DELETE {orphans}')
-        if rows := node.sql('SELECT generate_series(30, 39) EXCEPT TABLE site.post'):
+        if rows := node.sql(f'SELECT * FROM {own} JOIN member ON id = own.member WHERE own.person <> member.person'):
+            self.journal.report('local', 'a local row has passed to another owner', (node.name, rows[:5]))
+        if not wait_for(lambda: not node.sql(f'SELECT FROM {own} WHERE {is_orphan}') or node.sql(reported)):
+            self.journal.report('local', 'orphans are not reported', node.name)
+        for table in 'site.post', 'site.dues':
+            orphans = node.sql(f'DELETE FROM {table} WHERE {is_orphan} RETURNING 1')
+            self.journal.counts['reported orphans'] += len(orphans)
+        if rows := node.sql('SELECT generate_series(30, 39) EXCEPT SELECT member FROM site.post'):
             self.journal.report('local', 'a local row is gone, but not the row that it refers to', (node.name, rows))
 
     def _check_views_are_current(self, node):

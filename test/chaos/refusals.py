@@ -8,8 +8,10 @@ from sessions import Failure
 
 _REFUSAL = re.compile(r'[Nn]ode "(\w+)" cannot apply this transaction(?: after DDL that committed meanwhile)?: (.*)')
 
-# The documented reasons: a new serial column, an object that only the replica has, and its own rows of the table "own".
-_JUSTIFIED = re.compile(r'a DDL statement calls nextval|local_n\d|"own(_\w+)?"|(TABLE|ON) own\b')
+# The documented reasons: a new serial column, an object that only the replica has, and its own rows of the table "own"
+# or of those that reference members.
+_JUSTIFIED = re.compile(r'a DDL statement calls nextval|local_n\d|"own(_\w+)?"|(TABLE|ON) own\b'
+                        r'|kept_n\d_dues|orphaned rows of local table')
 
 
 def judge_refusal(logs, failure):

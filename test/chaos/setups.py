@@ -1,6 +1,7 @@
 """The two set-ups that users run: the whole server, and marked tables on independent servers."""
 import schema
 from cluster import Cluster, identifier
+from key_operator import KeyOperator
 
 # Each server has these before it joins.
 _SITE = """
@@ -9,10 +10,16 @@ _SITE = """
     CREATE TABLE site.written (id bigint PRIMARY KEY);
     CREATE TABLE site.orders (id serial PRIMARY KEY, account int);
     INSERT INTO site.orders (account) SELECT generate_series(0, 9);
-    CREATE TABLE member (id int PRIMARY KEY);
+    CREATE TABLE member (id int PRIMARY KEY, person int DEFAULT 0);
     INSERT INTO member SELECT generate_series(0, 39);
-    CREATE TABLE site.post (member int);
+    CREATE TABLE site.post (member int, person int DEFAULT 0);
+    CREATE TABLE site.dues (LIKE site.post);
     INSERT INTO site.post SELECT generate_series(30, 39);
+    CREATE FUNCTION site.check_owners() RETURNS void LANGUAGE plpgsql AS $$BEGIN
+        IF EXISTS (SELECT FROM (TABLE site.post UNION ALL TABLE site.dues) own JOIN member ON id = own.member
+                   WHERE own.person <> member.person) THEN
+            RAISE 'a local row has passed to another owner';
+        END IF; END$$;
     CREATE FUNCTION site.note_written() RETURNS trigger LANGUAGE plpgsql AS
         $$BEGIN INSERT INTO site.written VALUES (NEW.id) ON CONFLICT DO NOTHING; RETURN NULL; END$$;
     ALTER TABLE numbers ADD tag uuid PRIMARY KEY DEFAULT gen_random_uuid();
@@ -32,7 +39,8 @@ _DEPENDENTS = [
        ADD CONSTRAINT kept_{node} FOREIGN KEY (account) REFERENCES acct""",
     """DO $$BEGIN
            ALTER TABLE site.post ADD CONSTRAINT kept_{node}_post
-               FOREIGN KEY (member) REFERENCES member ON DELETE CASCADE;
+               FOREIGN KEY (member) REFERENCES member ON DELETE CASCADE ON UPDATE CASCADE;
+           ALTER TABLE site.dues ADD CONSTRAINT kept_{node}_dues FOREIGN KEY (member) REFERENCES member;
        EXCEPTION WHEN duplicate_object THEN END$$""",
     _OWN_TRIGGER,
     'CREATE INDEX IF NOT EXISTS kept_{node}_kv ON kv (v, id)',
@@ -102,6 +110,7 @@ class MarkedTables(Cluster):
         super().__init__(layout, directory, journal)
         self.marked = set(schema.MARKED)    # and those that the clients have marked
         self.replaced = set()               # the nodes that have lost their own rows
+        self.key_operator = KeyOperator(self)
 
     def create(self):
         first, *others = self.nodes

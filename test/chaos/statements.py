@@ -185,13 +185,18 @@ ROWS = {
         'INSERT INTO site.orders (account) VALUES ({k})',
         'DELETE FROM site.orders WHERE account = {k}',
         'UPDATE site.kv SET v = {r} WHERE id = {a}'], setups='marked'),
-    # No statement deletes the members from 30 on.  A new node has no foreign key at first.
+    # No statement deletes the members from 30 on, or changes a person.  A new node has no foreign key at first.
     'delete-referenced': Kind('kv', [
-        'INSERT INTO site.post SELECT id FROM member, pg_constraint '
-        "WHERE id % 4 = {x} AND id < 30 AND conname = 'kept_{node}_post'",
+        'INSERT INTO site.post SELECT id, person FROM member, pg_constraint '
+        "WHERE id % 4 = {x} AND id < 30 AND conname = 'kept_{node}_post' FOR KEY SHARE OF member",
+        'INSERT INTO site.dues SELECT id, person FROM member, pg_constraint '
+        "WHERE id = {k} AND conname = 'kept_{node}_dues' FOR KEY SHARE OF member",
+        'DELETE FROM site.dues WHERE member % 2 = {z}',
         'DELETE FROM member WHERE id = {k}',
-        'DELETE FROM member WHERE id = {k} ; INSERT INTO member VALUES ({k}) ON CONFLICT DO NOTHING',
-        'INSERT INTO member VALUES ({k}) ON CONFLICT DO NOTHING'], setups='marked'),
+        'DELETE FROM member WHERE id = {k} ; INSERT INTO member VALUES ({k}, {r}) ON CONFLICT DO NOTHING',
+        'UPDATE member SET id = {k} WHERE id = {a} % 30 AND NOT EXISTS (SELECT FROM member WHERE id = {k})',
+        'INSERT INTO member VALUES ({k}, {r}) ON CONFLICT DO NOTHING',
+        'SELECT site.check_owners()'], setups='marked'),
     'newly-marked-rows': Kind('bill', [
         'INSERT INTO m{old} (id, n) VALUES ({a}, {b}) ON CONFLICT (id) DO UPDATE SET n = excluded.n',
         'DELETE FROM m{old} WHERE id = {a}',
