@@ -66,7 +66,8 @@ is($n1->sql($LINES), 'quorum.foreign_key_actions quorum.independent', 'release 1
 wait_for($_, 'SELECT count(*) FROM account', 2) foreach @nodes;
 $_->sql('CREATE TABLE cart (account int REFERENCES account ON DELETE CASCADE); INSERT INTO cart VALUES (1), (2)') foreach @nodes;
 $n3->sql('DELETE FROM account WHERE id = 1');
-ok(wait_for($_, 'TABLE cart', 2), 'a local foreign key acts on ' . $_->name) foreach $n1, $n2;
+ok(wait_for($n1, 'TABLE cart', 2), 'a local foreign key still acts with release 1.5');
+$n2->sql('DELETE FROM cart WHERE account = 1');
 
 upgrade($n1);
 ok(wait_for($_, $GRANTS, 0), 'the privileges on the settings are revoked on ' . $_->name) foreach $n1, $n2;

@@ -1,6 +1,6 @@
 # Tier: extra; also pg18
 # Beside marked tables, local work needs no quorum, and plain local work never waits.  Code that reaches a marked table after all never reads
-# stale rows.  A local foreign key to a marked table draws a warning, and its orphans are reported.
+# stale rows.  The orphans of a local foreign key to a marked table are reported.
 use strict;
 use warnings;
 use FindBin;
@@ -54,10 +54,8 @@ $node->sql(qq{
 	CREATE OPERATOR ### (FUNCTION = operand, RIGHTARG = int);
 	CREATE FUNCTION hidden() RETURNS int LANGUAGE plpgsql STABLE PARALLEL SAFE AS 'BEGIN RETURN ### 1; END'});
 
-like($node->query('CREATE TABLE child (id int REFERENCES marked, note text)')->{stderr},
-	qr/WARNING:.*foreign key "child_id_fkey" of local table "child" references replicated table "marked"/,
-	'a local key to a marked table draws a warning');
-is($node->query('CREATE TABLE own_child (id int REFERENCES own)')->{stderr}, '', 'a key between local tables draws none');
+is($node->query('CREATE TABLE child (id int REFERENCES marked, note text)')->{stderr}, '', 'a local key draws no warning');
+$node->sql('CREATE TABLE own_child (id int REFERENCES own)');
 
 my $parallel = 'SET ' . (QuorumCluster::server_version() < 16 ? 'force_parallel_mode' : 'debug_parallel_query') . ' = on';
 my $written = 0;
@@ -193,8 +191,9 @@ $node->sql(q{
 	CREATE TABLE pair (name varchar(9), code int, FOREIGN KEY (name, code) REFERENCES marked (name, code)) PARTITION BY LIST (code);
 	CREATE TABLE pair_rest PARTITION OF pair DEFAULT;
 	INSERT INTO pair VALUES ('a', 1), ('b', 2), (NULL, 7)});
-$leader->sql(q{DELETE FROM marked WHERE id = 2; SELECT FROM quorum.verify('marked')});
-ok($leader->poll_query_until('postgres', "SELECT node_name, detail ~ '^pair_name_code_fkey on public.pair_rest\$' FROM ($problems) p",
+$node->sql('SET session_replication_role = replica; DELETE FROM marked WHERE id = 2');
+$leader->sql(q{SELECT FROM quorum.verify('marked')});
+ok($leader->poll_query_until('postgres', "SELECT node_name, detail ~ '^pair_name_code_fkey on public.pair_rest: SELECT' FROM ($problems) p",
 		$node->name . '|t'), 'a table check reports the key that has orphans, and no other');
 $node->sql('DELETE FROM pair WHERE code = 2');
 ok($leader->poll_query_until('postgres', "SELECT NOT EXISTS ($problems)"), 'the report ends when they are gone');
