@@ -14,7 +14,8 @@ my $leader = $cluster->wait_for_leader;
 my ($node) = $cluster->followers;
 $leader->sql(q{CREATE TABLE work (client text, n int, PRIMARY KEY (client, n)); SELECT quorum.replicate('work')});
 $cluster->wait_applied;
-$_->sql('CREATE ROLE app LOGIN IN ROLE quorum_client; GRANT ALL ON work TO app') foreach $cluster->nodes;
+$_->sql('CREATE ROLE app LOGIN IN ROLE quorum_client') foreach $cluster->nodes;
+$leader->sql('GRANT ALL ON work TO app');
 
 # ---- the pooler: two sessions for all
 my $folder = PostgreSQL::Test::Utils::tempdir();

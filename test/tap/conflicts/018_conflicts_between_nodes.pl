@@ -185,6 +185,7 @@ check('a row locked by ON CONFLICT and not updated', 'UPDATE t SET v = 1 WHERE i
 	'INSERT INTO t VALUES (3, 1) ON CONFLICT (id) DO UPDATE SET v = 7 WHERE t.v < 0; UPDATE t SET v = 2 WHERE id = 4', '\(id\)=\(3\)');
 $second->sql(q{
 	CREATE FUNCTION veto() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+	SET quorum.ddl = 'local';
 	CREATE TRIGGER veto BEFORE UPDATE OR DELETE ON child FOR EACH ROW EXECUTE FUNCTION veto()});
 foreach my $vetoed ('UPDATE child SET parent_id = 3 WHERE id = 1', 'DELETE FROM child WHERE id = 1')
 {

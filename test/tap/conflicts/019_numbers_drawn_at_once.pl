@@ -26,6 +26,7 @@ $cluster->wait_applied;
 # Whoever inserts "held ..." on this node waits, with its number drawn and not yet written.
 $node->sql(q{
 	CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN new; END $$;
+	SET quorum.ddl = 'local';
 	CREATE TRIGGER hold BEFORE INSERT ON numbered FOR EACH ROW WHEN (new.name LIKE 'held%') EXECUTE FUNCTION hold();
 	CREATE TRIGGER hold BEFORE INSERT ON identified FOR EACH ROW WHEN (new.name LIKE 'held%') EXECUTE FUNCTION hold();
 	CREATE FUNCTION put(text) RETURNS text LANGUAGE plpgsql AS $$

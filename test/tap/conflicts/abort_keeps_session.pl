@@ -22,7 +22,8 @@ $leader->sql(q{
 	INSERT INTO t SELECT i, 'first', i FROM generate_series(1, 200) AS i;
 	SELECT quorum.replicate('t')});
 $cluster->wait_applied;
-$node->sql(q{CREATE TABLE local (id int); CREATE ROLE writer LOGIN; GRANT INSERT ON t TO writer; GRANT ALL ON local TO writer});
+$node->sql(q{CREATE TABLE local (id int); CREATE ROLE writer LOGIN;
+	SET quorum.ddl = 'local'; GRANT INSERT ON t TO writer; GRANT ALL ON local TO writer});
 
 # Changes row $id on the leader, and returns once the node has applied it, though somebody there may hold it.
 my $winner = WireClient->new($leader);

@@ -23,7 +23,7 @@ $cluster->wait_applied;
 # The trigger does what the row says.
 $node->sql(q{
 	CREATE ROLE app; CREATE ROLE web; CREATE SCHEMA shop; GRANT ALL ON SCHEMA public, shop TO app, web;
-	GRANT REFERENCES ON users TO app; GRANT ALL ON tally TO app;
+	SET quorum.ddl = 'local'; GRANT REFERENCES ON users TO app; GRANT ALL ON tally TO app; RESET quorum.ddl;
 	CREATE TABLE shop.audit (line text); GRANT ALL ON shop.audit TO PUBLIC;
 	ALTER DATABASE postgres SET search_path = public, shop; ALTER ROLE web SET datestyle = German;
 	SET ROLE app;

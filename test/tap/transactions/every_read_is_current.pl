@@ -63,7 +63,12 @@ my $objects = qq{
 	CREATE TABLE secured AS TABLE one;
 	ALTER TABLE secured ENABLE ROW LEVEL SECURITY;
 	CREATE POLICY own ON secured USING (id = insist(current_setting('app.n')::int));
-	GRANT SELECT ON secured, one, t TO web;
+	GRANT SELECT ON secured, one TO web;
+	DO 'BEGIN
+		IF NOT EXISTS (TABLE quorum.replicated_schema) THEN SET LOCAL quorum.ddl = local; END IF;
+		GRANT SELECT ON t TO web;
+		RESET quorum.ddl;
+	END';
 	CREATE TABLE parity (odd int PRIMARY KEY) PARTITION BY LIST (odd);
 	CREATE TABLE even PARTITION OF parity FOR VALUES IN (0);
 	CREATE TABLE odd PARTITION OF parity FOR VALUES IN (1);

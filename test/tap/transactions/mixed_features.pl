@@ -20,7 +20,7 @@ $node->sql(q{
 	CREATE FUNCTION pass_on() RETURNS trigger LANGUAGE plpgsql
 		AS $$BEGIN INSERT INTO shared VALUES (NEW.id); RETURN NULL; END$$;
 	CREATE CONSTRAINT TRIGGER pass_on AFTER INSERT ON late INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pass_on();
-	CREATE ROLE app; GRANT ALL ON shared, own TO app});
+	CREATE ROLE app; SET quorum.ddl = 'local'; GRANT ALL ON shared, own TO app});
 
 my $id = 0;
 my $BOTH = 'INSERT INTO shared VALUES (#); INSERT INTO own VALUES (#)';

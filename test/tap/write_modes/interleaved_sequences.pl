@@ -112,15 +112,21 @@ sub on_each_node
 	$_->send($sql) foreach @altering;
 	return is(join(' ', map { $_->outcome } @altering), join(' ', map { '00000' } @altering), "at once on all nodes: $sql") || diag(map { $_->{error} } @altering);
 }
+
+sub alter_on_each_node
+{
+	my ($options) = @_;
+	return on_each_node("BEGIN; SET LOCAL quorum.ddl = 'local'; ALTER SEQUENCE ordinary_id_seq $options; COMMIT");
+}
 on_each_node(q{SELECT setval('ordinary_id_seq', (SELECT max(id) FROM ordinary))});
 all_insert('after setval() to the highest number on each node');
-on_each_node(q{ALTER SEQUENCE ordinary_id_seq RESTART WITH 100000});
+alter_on_each_node(q{RESTART WITH 100000});
 all_insert('after ALTER SEQUENCE ... RESTART on each node');
-on_each_node(q{ALTER SEQUENCE ordinary_id_seq START WITH 200000 RESTART});
+alter_on_each_node(q{START WITH 200000 RESTART});
 all_insert('after ALTER SEQUENCE ... START WITH on each node');
-on_each_node("ALTER SEQUENCE ordinary_id_seq RESTART WITH ${_}000000") foreach 1 .. 10;
+alter_on_each_node("RESTART WITH ${_}000000") foreach 1 .. 10;
 $n1->sql(q{ALTER SEQUENCE ordinary_id_seq AS bigint});
-on_each_node(q{ALTER SEQUENCE ordinary_id_seq START WITH 1});
+alter_on_each_node(q{START WITH 1});
 is($n1->sql(q{SELECT seqmax > 2147483647 AND seqincrement = 4 FROM pg_sequence WHERE seqrelid = 'ordinary_id_seq'::regclass}), 't', 'a larger type has more numbers');
 
 # As pg_restore does with data alone, and frameworks after they load fixtures.
