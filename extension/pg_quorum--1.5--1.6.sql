@@ -222,6 +222,16 @@ COMMENT ON FUNCTION quorum.set_peer_password(text, text) IS
 COMMENT ON FUNCTION quorum.allow_peer(text) IS
 	'internal: lets this server use its own password for the role that a joining node names';
 
+/* ---- rules ---- */
+
+CREATE FUNCTION quorum.align_rules(relation regclass DEFAULT NULL) RETURNS void
+	AS 'MODULE_PATHNAME', 'quorum_align_rules' LANGUAGE C VOLATILE;
+REVOKE ALL ON FUNCTION quorum.align_rules(regclass) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.align_rules(regclass) TO quorum_admin;
+COMMENT ON FUNCTION quorum.align_rules(regclass) IS
+	'gives all nodes this node''s owner, privileges, policies and triggers of a marked table, or of '
+	'all marked tables';
+
 /* ---- superseded functions ---- */
 
 CREATE OR REPLACE FUNCTION quorum.record_slots(report jsonb) RETURNS void

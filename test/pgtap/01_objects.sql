@@ -18,7 +18,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'request_membership', 'request_witness', 'request_removal', 'request_transfer', 'request_address', 'alter_node', 'create_cluster_from_backup', 'replicate', 'unreplicate',
 	'rejoin_cluster', 'release_server', 'hold_definition', 'table_past', 'clone_request',
 	'local_data', 'node_identity',
-	'replicate_tables', 'check_marking', 'suspend_tables', 'resume_tables',
+	'replicate_tables', 'align_rules', 'check_marking', 'suspend_tables', 'resume_tables',
 	'login_files',
 	'init', 'join', 'replace_node', 'set_peer_password', 'allow_peer', 'wants_vote',
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',

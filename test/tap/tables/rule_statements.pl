@@ -1,0 +1,102 @@
+# Tier: check
+# Statements on the rules of a marked table: what a node may keep for itself, which privileges they run with on
+# the other nodes, and how rules that differ are reported and aligned.  one_table.pl covers each property.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../lib";
+use QuorumCluster;
+use Test::More;
+
+my $cluster = QuorumCluster->new(nodes => 2, setup => 'tables', conf => "fsync = off\n");
+$cluster->wait_for_newest_log_format;
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->followers;
+my $local = q{SET quorum.ddl = 'local';};
+
+$_->sql(<<'SQL') foreach $cluster->nodes;
+CREATE ROLE app; CREATE ROLE heir; CREATE ROLE clerk; GRANT CREATE ON SCHEMA public TO app, heir;
+CREATE DOMAIN cents AS int; CREATE TABLE own (id int);
+CREATE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+CREATE FUNCTION mighty() RETURNS trigger SECURITY DEFINER LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+SQL
+$leader->sql(<<'SQL');
+SET ROLE app;
+CREATE TABLE letter (id serial PRIMARY KEY, who text, price cents); INSERT INTO letter (who) VALUES ('clerk'), ('boss');
+RESET ROLE; SELECT quorum.replicate('letter');
+SQL
+
+# ---- once, on any node
+is($follower->query(<<'SQL')->{stderr}, '', 'a migration of rules gives no notice');
+SET ROLE app;
+CREATE FUNCTION sees(text) RETURNS bool STABLE LANGUAGE sql AS 'SELECT $1 = current_user';
+CREATE FUNCTION deny() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$;
+ALTER TABLE letter ENABLE ROW LEVEL SECURITY, ADD size int, REPLICA IDENTITY FULL;
+CREATE POLICY mine ON letter TO clerk USING (sees(who));
+CREATE TRIGGER deny BEFORE DELETE ON letter EXECUTE FUNCTION deny();
+RESET ROLE; GRANT SELECT ON ALL TABLES IN SCHEMA public TO clerk;
+SQL
+$cluster->all_show('SET ROLE clerk; SELECT who FROM letter', 'clerk', 'the policy has brought its function');
+is($leader->sqlstate('DELETE FROM letter'), 'P0001', 'and so has the trigger');
+is($leader->sql(q{SELECT has_table_privilege('clerk', 'own', 'SELECT'), relreplident FROM pg_class WHERE relname = 'letter'}),
+	'f|d', 'a local table and a local property change on the origin alone');
+like($leader->query('CREATE INDEX ON letter (who)')->{stderr}, qr/NOTICE: .*created on this node only/, 'a plain index gives a notice');
+
+# ---- no node switches a rule off
+is($leader->sqlstate($_), '0A000', "refused: $_")
+  foreach (map { "$local $_" } 'ALTER TABLE letter DISABLE ROW LEVEL SECURITY', 'DROP POLICY mine ON letter',
+	'CREATE POLICY open ON letter USING (true)', 'ALTER TABLE letter DISABLE TRIGGER deny', 'ALTER FUNCTION sees STRICT',
+	'ALTER SEQUENCE letter_id_seq OWNED BY NONE'),
+  'DROP FUNCTION sees CASCADE', 'DROP OWNED BY clerk', 'REASSIGN OWNED BY app TO heir', 'ALTER ROLE clerk RENAME TO c',
+  'ALTER DOMAIN cents SET DEFAULT 1', 'ALTER SEQUENCE letter_id_seq OWNED BY own.id',
+  'CREATE SCHEMA s GRANT INSERT ON public.letter TO clerk', q{SECURITY LABEL FOR mask ON COLUMN letter.who IS 'hidden'};
+
+# ---- a node's own trigger
+$follower->sql("$local CREATE TRIGGER audit AFTER INSERT ON letter EXECUTE FUNCTION nothing()");
+$leader->refuses('a shared statement leaves it alone', 'DROP TRIGGER IF EXISTS audit ON letter', '42710', qr/trigger "audit" of its own/);
+$leader->sql('ALTER TABLE letter DISABLE TRIGGER ALL');
+$cluster->wait_applied;
+is($follower->sql('SELECT tgname, tgenabled FROM pg_trigger WHERE tgrelid = $$letter$$::regclass AND NOT tgisinternal ORDER BY 1'),
+	"audit|O\ndeny|D", 'and so does DISABLE TRIGGER ALL');
+
+# ---- a role has only its own privileges on the other nodes
+$leader->sql('GRANT heir TO app');
+$follower->sql("REVOKE EXECUTE ON FUNCTION mighty FROM PUBLIC; CREATE FUNCTION open() RETURNS bool RETURN true");
+$leader->sql("SET ROLE app; CREATE FUNCTION open() RETURNS bool RETURN true; CREATE POLICY open ON letter TO heir USING (open())");
+is($leader->sqlstate("SET ROLE app; $_"), '42501', "not without the privilege there: $_")
+  foreach 'ALTER TABLE letter OWNER TO heir', 'CREATE TRIGGER mighty AFTER INSERT ON letter EXECUTE FUNCTION mighty()',
+  'CREATE OR REPLACE FUNCTION open() RETURNS bool RETURN false';
+$leader->sql('SET ROLE app; CREATE TABLE lure (id int PRIMARY KEY); CREATE TRIGGER mighty AFTER INSERT ON lure EXECUTE FUNCTION mighty()');
+$leader->refuses('nor by marking', q{SELECT quorum.replicate('lure')}, '55000', qr/mighty\(\).* is not the same on all nodes/);
+$_->sql('CREATE FUNCTION fits(int) RETURNS bool IMMUTABLE RETURN $1 < ' . $_->port) foreach $cluster->nodes;
+$leader->refuses('a CHECK whose function differs', 'ALTER TABLE letter ADD CHECK (fits(size))', '55000', qr/is not the same on all nodes/);
+
+# ---- sequences
+$leader->sql(<<'SQL');
+CREATE TABLE fresh (LIKE letter INCLUDING DEFAULTS, PRIMARY KEY (id)); ALTER TABLE fresh OWNER TO app; SELECT quorum.replicate('fresh');
+SET ROLE app; CREATE SEQUENCE spare OWNED BY letter.size; ALTER SEQUENCE letter_id_seq OWNED BY fresh.id;
+SQL
+$cluster->all_show(q{SELECT pg_get_serial_sequence('fresh', 'id'), pg_get_serial_sequence('letter', 'size')},
+	'public.letter_id_seq|public.spare', 'OWNED BY is shared');
+$follower->sql('DROP SEQUENCE spare');
+$cluster->all_show(q{SELECT to_regclass('spare')}, '', 'and so is DROP SEQUENCE');
+
+# ---- rules that differ
+my $reported = q{SELECT coalesce(max(detail), 'nothing') FROM quorum.problems WHERE problem IN ('access_differs', 'definitions_differ')};
+$follower->sql($_) foreach q{ALTER SYSTEM SET quorum.check_interval = '1s'}, 'SELECT pg_reload_conf()';
+$follower->sql("CREATE ROLE report; $local GRANT SELECT ON letter TO report");
+is($leader->sql('SELECT outcome FROM quorum.verify_schema()'), 'equal', 'a trigger and a role of one node are no difference');
+$follower->sql("$local GRANT UPDATE (size) ON letter TO clerk");
+ok($leader->poll_query_until('postgres', $reported, 'role clerk (UPDATE (size) ON TABLE public.letter)'), 'a local grant to a common role is reported');
+$leader->sql("$local REVOKE SELECT ON letter FROM clerk; ALTER SEQUENCE letter_id_seq CACHE 5");
+is($leader->sql(q{SELECT count(*) FROM quorum.verify_schema() WHERE outcome = 'differs'}), '3', 'verify_schema() lists all differences');
+$leader->sql('SELECT quorum.align_rules()');
+ok($leader->poll_query_until('postgres', $reported, 'nothing'), 'align_rules() ends them');
+is($follower->sql(q{SELECT has_any_column_privilege('clerk', 'letter', 'SELECT, UPDATE'), has_table_privilege('report', 'letter', 'SELECT')
+	FROM pg_trigger WHERE tgname = 'audit'}), 'f|t', "with the caller's rules, and beside the node's own");
+$leader->refuses('a local table has none to align', q{SELECT quorum.align_rules('own')}, '42809', qr/not a marked table/);
+$leader->sql("$local ALTER DOMAIN cents SET DEFAULT 1");
+ok($leader->poll_query_until('postgres', $reported, 'type public.cents (default)'), 'a domain that differs is reported');
+$follower->sql("$local ALTER DOMAIN cents SET DEFAULT 1");
+
+done_testing();
