@@ -62,6 +62,7 @@
 #define FAILURE_PREFIX "consensus worker: "
 #define FAILURE_SHOWN_MS 3000
 #define SPARE_DELAY_MS 10		/* what a commit loses when a voter of the quorum that was asked first is silent */
+#define DISTANT_MS 10			/* from this round trip on, a follower learns of its commits before the leader */
 #define CLOCK_DRIFT_PERCENT 10	/* chronyd makes a clock up to 8 % faster or slower while it corrects it */
 
 ConsensusWorker worker;
@@ -245,6 +246,7 @@ flush(void)
 	PaxosEvent	event;
 
 	links_report_traffic();
+	links_allow_early_choice();
 	choose_whom_to_ask();
 	paxos_set_awaited(worker.core, published_state_awaited_slot());
 	event = worker_event(PAXOS_EVENT_FLUSH);
@@ -493,6 +495,7 @@ create_core(const IdentityFile *identity)
 	settings.lease_ms = quorum_read_lease_ms;
 	settings.longest_lease_ms = LONGEST_READ_LEASE_MS;
 	settings.clock_drift_percent = CLOCK_DRIFT_PERCENT;
+	settings.distant_ms = DISTANT_MS;
 	worker.core = paxos_create(&settings, &worker.allocator);
 }
 

@@ -44,6 +44,19 @@ links_send(const PaxosOutMessage *out)
 	(void) transport_send(out->to, frame, size, !paxos_message_has_values(out->message));
 }
 
+/* In single-primary mode, followers have no commits that would be worth a wait of the leader's readers. */
+void
+links_allow_early_choice(void)
+{
+	for (int i = 0; i < worker.config.member_count; i++)
+	{
+		uint32		node_id = worker.config.members[i].node_id;
+
+		paxos_allow_early_choice(worker.core, node_id, worker.config.writes != WRITES_LEADER &&
+								 transport_peer_version(node_id) >= TRANSPORT_EARLY_CHOICE_VERSION);
+	}
+}
+
 /* Frees the buffer if a huge frame has enlarged it. */
 static void
 shrink_frame_buffer(void)

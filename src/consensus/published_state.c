@@ -71,6 +71,7 @@ published_state_update(const PaxosCore *core)
 	if (memcmp(&state, &published->state, sizeof(state)) == 0)
 		return;
 	publish(&state);
+	read_lease_note_awaited_commit(state.awaits_commit);
 	read_lease_publish(state.lease_until_ms, state.told_slot, Max(state.lease_until_ms, state.holds_until_ms));
 }
 
@@ -79,6 +80,7 @@ published_state_withdraw(void)
 {
 	static const PaxosReadState nothing = {0};
 
+	read_lease_note_awaited_commit(false);
 	read_lease_publish(0, 0, 0);
 	recent_index_forget();
 	publish(&nothing);

@@ -92,6 +92,7 @@ extern uint8 *worker_frame_buffer(size_t size); /* for encoding; until the next 
 extern void links_open(const IdentityFile *identity);
 extern void links_report_down(void);	/* once the core has started: it takes a link for up until it is told otherwise */
 extern void links_report_traffic(void);	/* before each flush and tick */
+extern void links_allow_early_choice(void); /* before each flush */
 extern void links_send(const PaxosOutMessage *out);
 extern uint64 links_busy_ms(int64 now_us);
 

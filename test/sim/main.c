@@ -95,6 +95,7 @@ run_share(const Options *options, uint64_t first)
 	uint64_t	lease_reads = 0;
 	uint64_t	slow_reads = 0;
 	uint64_t	lease_checks = 0;
+	uint64_t	early_commits = 0;
 	uint64_t	crashes = 0;
 	uint64_t	configs = 0;
 	uint64_t	leaps = 0;
@@ -126,6 +127,7 @@ run_share(const Options *options, uint64_t first)
 		lease_reads += sim.lease_reads;
 		slow_reads += sim.slow_reads;
 		lease_checks += sim.lease_checks;
+		early_commits += sim.early_commits;
 		crashes += sim.crashes;
 		configs += sim.configs_chosen;
 		leaps += sim.leaps_chosen;
@@ -137,10 +139,10 @@ run_share(const Options *options, uint64_t first)
 	if (options->hash)
 		printf("%016llx\n", (unsigned long long) hash);
 	else
-		printf("passed: %llu schedules from seed %llu in %.1f s; %llu events, %llu proposals acknowledged, %llu reads, %llu probes, %llu lease reads, %llu slow ones, %llu lease checks, "
+		printf("passed: %llu schedules from seed %llu in %.1f s; %llu events, %llu proposals acknowledged (%llu early), %llu reads, %llu probes, %llu lease reads, %llu slow ones, %llu lease checks, "
 			   "%llu crashes, %llu configurations (%llu from one voter to three), %llu transfers, %llu bases, %llu snapshots, %llu stuck by recklessness\n", (unsigned long long) done,
 			   (unsigned long long) (options->seed + first), wall_clock() - begin, (unsigned long long) steps,
-			   (unsigned long long) acknowledged, (unsigned long long) reads, (unsigned long long) probes,
+			   (unsigned long long) acknowledged, (unsigned long long) early_commits, (unsigned long long) reads, (unsigned long long) probes,
 			   (unsigned long long) lease_reads, (unsigned long long) slow_reads, (unsigned long long) lease_checks, (unsigned long long) crashes,
 			   (unsigned long long) configs, (unsigned long long) leaps, (unsigned long long) transfers, (unsigned long long) bases, (unsigned long long) snapshots,
 			   (unsigned long long) stuck);

@@ -435,6 +435,8 @@ sim_node_wake(Sim *sim, SimNode *node)
 	if (node->deadline <= sim->now && !step(sim, node, &tick, NULL))
 		return;
 	paxos_set_wants_lease(node->core, wants_lease(sim, node));
+	for (uint32_t id = 1; id <= SIM_MAX_NODES; id++)
+		paxos_allow_early_choice(node->core, id, !sim_runs_old_release(sim, node->id) && !sim_runs_old_release(sim, id));
 	if (sim->plan.spare_delay_ms == 0)
 		paxos_set_awaited(node->core, node->delivered - node->delivered % 4);
 	else
@@ -510,7 +512,8 @@ sim_node_start(Sim *sim, SimNode *node)
 		.window_slots = sim->plan.window_slots, .window_bytes = sim->plan.window_bytes,
 		.max_outstanding_proposals = sim->plan.max_outstanding,
 		.resend_interval_ms = sim->plan.resend_interval_ms,
-		.lease_ms = sim->plan.lease_ms, .longest_lease_ms = sim->plan.lease_ms, .clock_drift_percent = sim->plan.clock_drift_percent
+		.lease_ms = sim->plan.lease_ms, .longest_lease_ms = sim->plan.lease_ms, .clock_drift_percent = sim->plan.clock_drift_percent,
+		.distant_ms = sim->plan.distant_ms
 	};
 	PaxosEffects effects;
 

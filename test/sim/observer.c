@@ -422,6 +422,9 @@ acknowledge(Sim *sim, SimNode *node, PaxosSlot slot, uint32_t number)
 	value->acknowledged = true;
 	sim->acknowledged++;
 	node->acknowledged++;
+	for (uint32_t id = 1; id <= SIM_MAX_NODES; id++)
+		sim->early_commits += sim->nodes[id].read_state.leads && sim->nodes[id].read_state.awaits_commit &&
+			sim->nodes[id].read_state.chosen_slot < slot;
 	sim_was_seen(sim, node, slot);
 }
 

@@ -196,6 +196,16 @@ draw_plan(Sim *sim, uint64_t max_steps)
 	}
 	if (sim->seed % 4 == 0)
 		plan->leader_share = SIM_MILLION;	/* where others write, too, hardly anything is held back */
+	plan->distant_ms = sim->seed % 6 == 0 ? 5 : 0;
+	plan->old_nodes = sim->seed % 13 < 3 ? (uint32_t) sim_mix(sim->seed, 15) : 0;
+	if (sim->seed % 8 == 3)
+	{
+		/* The leader vouches only while few slots are open. */
+		plan->burst_max = 1;
+		plan->leader_share = plan->bulk_share = 0;
+		plan->read_share = SIM_MILLION / 2;
+		plan->client_interval = SIM_MS(plan->election_timeout_ms) / 20;
+	}
 }
 
 /* ---- the loop ---- */

@@ -74,6 +74,8 @@ typedef struct SimPlan
 	uint32_t	election_timeout_ms;
 	uint32_t	lease_ms;		/* 0: no leases */
 	uint32_t	clock_drift_percent;	/* clocks are up to so much faster or slower than time */
+	uint32_t	distant_ms;		/* from this round trip on, the leader vouches */
+	uint32_t	old_nodes;		/* bit per node id: it runs release 1.5 until its third start */
 	uint32_t	window_slots;
 	uint64_t	window_bytes;
 	uint32_t	max_outstanding;
@@ -432,6 +434,7 @@ typedef struct Sim
 	uint64_t	lease_reads;	/* served without asking anybody */
 	uint64_t	slow_reads;		/* the same, with pauses in between */
 	uint64_t	lease_checks;	/* moments at which a node with a lease might have been read */
+	uint64_t	early_commits;	/* acknowledged before the leader knew that they were chosen */
 	uint64_t	transfers;		/* that leaders took */
 	uint64_t	bases;			/* journals trimmed, snapshots included */
 	uint64_t	snapshots;
@@ -531,6 +534,13 @@ static inline bool
 sim_is_witness(const Sim *sim, uint32_t id)
 {
 	return sim->plan.has_witness && id == sim->plan.founder_count;
+}
+
+/* Its core is today's, but never sends or receives the messages of early_choice.c. */
+static inline bool
+sim_runs_old_release(const Sim *sim, uint32_t id)
+{
+	return (sim->plan.old_nodes >> id & 1) != 0 && sim->nodes[id].incarnation < 3;
 }
 
 /* slow_readers.c */

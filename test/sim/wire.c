@@ -6,6 +6,7 @@
  *
  * Invariants
  *	1. Every type is known here; a new one must say what it claims.
+ *	2. old_release_is_spared: a node of release 1.5 gets no message that it does not know.
  */
 #include "sim.h"
 
@@ -27,7 +28,11 @@ static const char *const type_names[PAXOS_MESSAGE_TYPE_END] = {
 	[PAXOS_MESSAGE_FORWARD_AGAIN] = "FORWARD_AGAIN",
 	[PAXOS_MESSAGE_TRIMMED] = "TRIMMED",
 	[PAXOS_MESSAGE_HAND_OVER] = "HAND_OVER",
-	[PAXOS_MESSAGE_READ_PROBE] = "READ_PROBE"
+	[PAXOS_MESSAGE_READ_PROBE] = "READ_PROBE",
+	[PAXOS_MESSAGE_VOUCH] = "VOUCH",
+	[PAXOS_MESSAGE_VOTE] = "VOTE",
+	[PAXOS_MESSAGE_INTENT] = "INTENT",
+	[PAXOS_MESSAGE_HOLD] = "HOLD"
 };
 
 static uint32_t
@@ -89,6 +94,7 @@ observe_claims(Sim *sim, SimNode *from, const PaxosMessage *message)
 			sim_observe_chosen_hint(sim, from, message->chosen_slot);
 			break;
 		case PAXOS_MESSAGE_REPORT:
+		case PAXOS_MESSAGE_VOTE:
 			observe_report(sim, from, message);
 			break;
 		case PAXOS_MESSAGE_HEARTBEAT:
@@ -100,6 +106,7 @@ observe_claims(Sim *sim, SimNode *from, const PaxosMessage *message)
 			sim_observe_chosen_hint(sim, from, message->chosen_slot);
 			break;
 		case PAXOS_MESSAGE_FORWARD_AGAIN:
+		case PAXOS_MESSAGE_VOUCH:
 			sim_observe_leading(sim, from, message->ballot);
 			break;
 		case PAXOS_MESSAGE_LEARN:
@@ -119,6 +126,8 @@ observe_claims(Sim *sim, SimNode *from, const PaxosMessage *message)
 		case PAXOS_MESSAGE_READ_ANSWER:
 		case PAXOS_MESSAGE_READ_PROBE:
 		case PAXOS_MESSAGE_TRIMMED:
+		case PAXOS_MESSAGE_INTENT:
+		case PAXOS_MESSAGE_HOLD:
 			break;
 		default:
 			sim_fail(sim, "message_is_known", "type %d", (int) message->type);
@@ -174,4 +183,6 @@ sim_observe_message(Sim *sim, SimNode *from, const PaxosOutMessage *out)
 	sim_trace(sim, name == NULL ? "?" : name, from->id, out->to, message->ballot.round << 8 | message->ballot.node_id,
 			  slot << 16 | message->entry_count << 1 | message->flag);
 	observe_claims(sim, from, message);
+	if (message->type >= PAXOS_MESSAGE_VOUCH)
+		sim_check(sim, !sim_runs_old_release(sim, out->to), "old_release_is_spared", "type and receiver", message->type, out->to);
 }

@@ -72,9 +72,11 @@ typedef struct Cluster
 	uint64_t	random;
 	uint32_t	window_slots;
 	uint32_t	lease_ms;		/* set after start_cluster: for those that are started from then on */
+	uint32_t	distant_ms;		/* likewise */
 	Node		nodes[CLUSTER_NODES + 1];	/* by node id */
 	bool		cut[CLUSTER_NODES + 1][CLUSTER_NODES + 1];	/* from, to */
 	bool		starved[CLUSTER_NODES + 1];	/* gets no values */
+	uint32_t	lost_types[CLUSTER_NODES + 1];	/* a bit for each type of message that it does not get */
 	uint32_t	farther_ms[CLUSTER_NODES + 1];	/* frames to it take so much longer */
 	Frame	   *frames;
 	size_t		frame_count;
@@ -154,7 +156,7 @@ queue_frame(uint32_t from, uint32_t to, const uint8_t *bytes, size_t length)
 {
 	Frame	   *frame;
 
-	if (to > CLUSTER_NODES || cluster.cut[from][to] ||
+	if (to > CLUSTER_NODES || cluster.cut[from][to] || (cluster.lost_types[to] != 0 && (cluster.lost_types[to] >> bytes[3] & 1) != 0) ||
 		(cluster.starved[to] && (bytes[3] == PAXOS_MESSAGE_ACCEPT || bytes[3] == PAXOS_MESSAGE_LEARN)))
 		return;
 	if (cluster.frame_count == CLUSTER_ITEMS)
@@ -255,7 +257,8 @@ node_settings(uint32_t id)
 		.node_id = id, .incarnation = cluster.nodes[id].incarnation, .heartbeat_interval_ms = 20,
 		.election_timeout_ms = 100, .window_slots = cluster.window_slots, .window_bytes = 8 * 1024 * 1024,
 		.max_outstanding_proposals = 1024, .resend_interval_ms = 30,
-		.lease_ms = cluster.lease_ms, .longest_lease_ms = cluster.lease_ms, .clock_drift_percent = 1
+		.lease_ms = cluster.lease_ms, .longest_lease_ms = cluster.lease_ms, .clock_drift_percent = 1,
+		.distant_ms = cluster.distant_ms
 	};
 
 	return settings;

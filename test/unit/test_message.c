@@ -38,7 +38,8 @@ static const char *const type_names[PAXOS_MESSAGE_TYPE_END] = {
 	[PAXOS_MESSAGE_ACCEPT] = "ACCEPT", [PAXOS_MESSAGE_REPORT] = "REPORT", [PAXOS_MESSAGE_HEARTBEAT] = "HEARTBEAT",
 	[PAXOS_MESSAGE_LEARN] = "LEARN", [PAXOS_MESSAGE_FORWARD] = "FORWARD", [PAXOS_MESSAGE_READ_REQUEST] = "READ_REQUEST",
 	[PAXOS_MESSAGE_READ_ANSWER] = "READ_ANSWER", [PAXOS_MESSAGE_FORWARD_AGAIN] = "FORWARD_AGAIN",
-	[PAXOS_MESSAGE_TRIMMED] = "TRIMMED", [PAXOS_MESSAGE_HAND_OVER] = "HAND_OVER"
+	[PAXOS_MESSAGE_TRIMMED] = "TRIMMED", [PAXOS_MESSAGE_HAND_OVER] = "HAND_OVER", [PAXOS_MESSAGE_READ_PROBE] = "READ_PROBE",
+	[PAXOS_MESSAGE_VOUCH] = "VOUCH", [PAXOS_MESSAGE_VOTE] = "VOTE", [PAXOS_MESSAGE_INTENT] = "INTENT", [PAXOS_MESSAGE_HOLD] = "HOLD"
 };
 
 /* A message of each type with every field that the type has. */
@@ -89,6 +90,15 @@ example(PaxosMessageType type)
 			return (PaxosMessage) {.type = type, .ballot = ballot, .chosen_slot = 6, .sent_ms = UINT64_MAX};
 		case PAXOS_MESSAGE_READ_PROBE:
 			return (PaxosMessage) {.type = type, .ballot = ballot, .number = UINT64_MAX};
+		case PAXOS_MESSAGE_VOUCH:
+			return (PaxosMessage) {.type = type, .ballot = ballot, .first_slot = 7, .incarnation = 4, .number = 1,
+				.durable_position = 99, .named_count = 2, .named = {{1, true, false, 0}, {2, false, true, UINT64_MAX}}};
+		case PAXOS_MESSAGE_VOTE:
+			return (PaxosMessage) {.type = type, .ballot = ballot, .accepted_slot = 7, .incarnation = 4, .durable_position = 99};
+		case PAXOS_MESSAGE_INTENT:
+			return (PaxosMessage) {.type = type, .incarnation = 4, .number = 9};
+		case PAXOS_MESSAGE_HOLD:
+			return (PaxosMessage) {.type = type, .incarnation = 4, .number = 9, .origin_incarnation = UINT64_MAX};
 		default:
 			abort();
 	}
@@ -117,6 +127,16 @@ same_entries(const PaxosMessage *a, const PaxosMessage *b)
 }
 
 static bool
+same_named_nodes(const PaxosMessage *a, const PaxosMessage *b)
+{
+	for (uint32_t i = 0; i < a->named_count; i++)
+		if (a->named[i].node_id != b->named[i].node_id || a->named[i].is_voter != b->named[i].is_voter ||
+			a->named[i].is_holder != b->named[i].is_holder || a->named[i].incarnation != b->named[i].incarnation)
+			return false;
+	return a->named_count == b->named_count;
+}
+
+static bool
 same_message(const PaxosMessage *a, const PaxosMessage *b)
 {
 	return a->type == b->type && paxos_ballot_compare(a->ballot, b->ballot) == 0 &&
@@ -126,7 +146,8 @@ same_message(const PaxosMessage *a, const PaxosMessage *b)
 		a->sent_ms == b->sent_ms && a->number == b->number && a->read_index == b->read_index && a->flag == b->flag &&
 		a->serves == b->serves && a->lease_ms == b->lease_ms && a->performed_slot == b->performed_slot &&
 		a->range_count == b->range_count && memcmp(a->ranges, b->ranges, a->range_count * sizeof(PaxosSlotRange)) == 0 &&
-		a->holder_ms == b->holder_ms && same_entries(a, b);
+		a->holder_ms == b->holder_ms && a->origin_incarnation == b->origin_incarnation &&
+		a->durable_position == b->durable_position && same_named_nodes(a, b) && same_entries(a, b);
 }
 
 /* Decodes from memory of exactly that size, so that a sanitizer sees a read past its end. */
@@ -209,7 +230,8 @@ forged_frames_do_no_harm(PaxosMessageType type)
 		if (!decodes(frame, length))
 			continue;
 		sane &= decoded.first_slot < PAXOS_MAX_NUMBER && decoded.accepted_slot < PAXOS_MAX_NUMBER &&
-			decoded.entry_count <= PAXOS_MAX_ENTRIES_PER_MESSAGE && decoded.range_count <= PAXOS_MAX_RANGES;
+			decoded.entry_count <= PAXOS_MAX_ENTRIES_PER_MESSAGE && decoded.range_count <= PAXOS_MAX_RANGES &&
+			decoded.named_count <= PAXOS_MAX_MEMBERS;
 		for (uint32_t i = 0; i < decoded.entry_count; i++)
 			sane &= decoded.entries[i].length < length && decoded.entries[i].slot < PAXOS_MAX_NUMBER;
 	}
@@ -236,6 +258,10 @@ insane_fields_are_refused(void)
 	message.first_slot = PAXOS_MAX_NUMBER - 1;
 	length = paxos_message_encode(&message, frame, sizeof(frame));
 	ok(!decodes(frame, length), "slots that run out of range are refused");
+	message = example(PAXOS_MESSAGE_VOUCH);
+	message.named[1].node_id = message.named[0].node_id;
+	length = paxos_message_encode(&message, frame, sizeof(frame));
+	ok(!decodes(frame, length), "a VOUCH that names a node twice is refused");
 	message = example(PAXOS_MESSAGE_REPORT);
 	message.ranges[0] = (PaxosSlotRange) {5, 4};
 	length = paxos_message_encode(&message, frame, sizeof(frame));
@@ -278,7 +304,11 @@ frames_are_as_released(void)
 		[PAXOS_MESSAGE_FORWARD_AGAIN] = 0xD8EE6073,
 		[PAXOS_MESSAGE_TRIMMED] = 0xFAD4D8EB,
 		[PAXOS_MESSAGE_HAND_OVER] = 0x421FC44D,
-		[PAXOS_MESSAGE_READ_PROBE] = 0xDCE62EF6
+		[PAXOS_MESSAGE_READ_PROBE] = 0xDCE62EF6,
+		[PAXOS_MESSAGE_VOUCH] = 0x7C081250,
+		[PAXOS_MESSAGE_VOTE] = 0x78C43004,
+		[PAXOS_MESSAGE_INTENT] = 0x67043058,
+		[PAXOS_MESSAGE_HOLD] = 0x87912EED
 	};
 	uint8_t		frame[512];
 	bool		same = true;

@@ -281,6 +281,7 @@ acceptor_reset_report(PaxosCore *core)
 	core->report_round = 0;
 	core->report_sent_ms = 0;
 	core->report_due = false;
+	core->early.voted_slot = 0;
 }
 
 void
@@ -380,6 +381,7 @@ acceptor_persisted(PaxosCore *core, uint64_t record_number)
 	}
 	acceptor_advance_report_slot(core);
 	settle_acceptances(core);
+	early_choice_advance(core);
 	learner_advance(core);
 	if (core->report_due)
 		acceptor_send_report(core);

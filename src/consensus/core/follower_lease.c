@@ -18,7 +18,8 @@
  * no other ballot chooses anything.  In this ballot only the leader finds slots chosen, and no
  * client sees one earlier.  The holder has reported each of them: by rule 2 if it was proposed
  * before the grant, and otherwise by rule 3.  The holder's host publishes its state before it sends
- * a report, so the published index covers everything that any client has seen.
+ * a report, so the published index covers everything that any client has seen.  early_choice.c lets
+ * followers find slots chosen too, and extends this proof.
  *
  * A successor needs no list of holders, because it is elected only after all grants have expired.
  * A leader that restarts keeps rule 4 by rule 3 of lease.c.
@@ -99,6 +100,12 @@ follower_lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *messag
 		core->crowded_ms = core->now_ms;
 }
 
+bool
+follower_leases_are_crowded(const PaxosCore *core)
+{
+	return is_within(core->crowded_ms, core->now_ms, core->settings.heartbeat_interval_ms);
+}
+
 static bool
 may_grant(const PaxosCore *core, const LeaseGrant *grant)
 {
@@ -120,7 +127,7 @@ may_grant(const PaxosCore *core, const LeaseGrant *grant)
 		return false;
 
 	/* The writers would pay more than the readers gain. */
-	return core->now_ms >= grant->penalty_until_ms && !is_within(core->crowded_ms, core->now_ms, interval_ms);
+	return core->now_ms >= grant->penalty_until_ms && !follower_leases_are_crowded(core);
 }
 
 void
@@ -147,6 +154,7 @@ follower_lease_grant(PaxosCore *core, Peer *peer, PaxosMessage *heartbeat)
 	/* This clock may be the fastest, and the holder's the slowest. */
 	grant->until_ms = max_u64(grant->until_ms, core->now_ms + left_ms * 100 / safe_percent(core));
 	grant->slot = peer->accepted_slot;
+	grant->granted_incarnation = max_u64(grant->granted_incarnation, grant->incarnation);
 
 	/* Rule 4. */
 	core->bound_to_none_ms = max_u64(core->bound_to_none_ms, grant->until_ms);

@@ -9,10 +9,12 @@
  *	 - a follower is told by the leader of ballot b that everything up to a slot is chosen, and holds a value that it accepted in b
  *	   itself: a ballot has one value per slot, and the leader of b proposed, with that value, each slot that it does not
  *	   know as chosen with another record;
+ *	 - a follower has that leader's VOUCH and the votes that it names, which count as such a notice (early_choice.c);
  *	 - LEARN carries the value.
  *
  * With three voters, a follower could infer from its own vote and the leader's that a slot is chosen.
- * It must not: rule 13 of lease.c and rule 3 of follower_lease.c rely on the leader knowing first.
+ * Without a VOUCH it must not, or reads under a lease could miss the slot (lease.c, rule 13, and
+ * follower_lease.c, rule 3).
  *
  * Invariants
  *	 1. Slots are delivered once, in order, without gaps; delivered_slot <= chosen_slot.
@@ -45,7 +47,10 @@ deliver(PaxosCore *core, Slot *entry)
 	if (value->kind == PAXOS_VALUE_CONFIG && !duplicate)
 		config_install(core, entry->slot, value);
 	if (core->started && value->kind != PAXOS_VALUE_NOOP)
+	{
 		proposals_delivered(core, value->id);
+		early_choice_delivered(core, entry);
+	}
 }
 
 /* Asked of the slot after chosen_slot, so the configuration that its votes are counted in is settled. */

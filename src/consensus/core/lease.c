@@ -40,7 +40,8 @@
  *	13. That index covers the slots that other nodes may know to be chosen (told_slot), and those
  *		that an earlier leader may have announced (ready_slot).  A read need not wait for slots that
  *		only this node knows to be chosen: only its own clients can have seen them, and the host
- *		covers those itself (turn_told_index in ipc/proposals/turn.h).
+ *		covers those itself (turn_told_index in ipc/proposals/turn.h).  It also covers the slots that
+ *		the leader has vouched for (early_choice.c, rule 2).
  *
  * Proof that nothing new is chosen without the leader's knowledge during the lease.  Ballot b leads
  * under configuration c, and a majority Q of c's voters is bound to b.  A higher ballot can choose

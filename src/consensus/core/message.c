@@ -22,6 +22,7 @@
 #define BALLOT_BYTES 12
 #define PLAIN_ENTRY_BYTES 25
 #define MARK_BYTES 20
+#define NAMED_NODE_BYTES 14
 
 /* The fields in the order in which they stand in a frame. */
 enum
@@ -44,9 +45,11 @@ enum
 	FIELD_RANGES = 1 << 15,
 	FIELD_MARKS = 1 << 16,
 	FIELD_ENTRIES = 1 << 17,
-	FIELD_LEASE = 1 << 18,		/* these three after the other numbers */
+	FIELD_LEASE = 1 << 18,		/* these four after the other numbers */
 	FIELD_PERFORMED = 1 << 19,
-	FIELD_HOLDER = 1 << 20
+	FIELD_HOLDER = 1 << 20,
+	FIELD_ORIGIN_INCARNATION = 1 << 21,
+	FIELD_NAMED = 1 << 22
 };
 
 static const uint32_t message_fields[PAXOS_MESSAGE_TYPE_END] = {
@@ -68,7 +71,11 @@ static const uint32_t message_fields[PAXOS_MESSAGE_TYPE_END] = {
 	[PAXOS_MESSAGE_FORWARD_AGAIN] = FIELD_BALLOT,
 	[PAXOS_MESSAGE_TRIMMED] = FIELD_FIRST_SLOT,
 	[PAXOS_MESSAGE_HAND_OVER] = FIELD_BALLOT | FIELD_CHOSEN_SLOT | FIELD_SENT_MS,
-	[PAXOS_MESSAGE_READ_PROBE] = FIELD_BALLOT | FIELD_NUMBER
+	[PAXOS_MESSAGE_READ_PROBE] = FIELD_BALLOT | FIELD_NUMBER,
+	[PAXOS_MESSAGE_VOUCH] = FIELD_BALLOT | FIELD_FIRST_SLOT | FIELD_INCARNATION | FIELD_NUMBER | FIELD_DURABLE | FIELD_NAMED,
+	[PAXOS_MESSAGE_VOTE] = FIELD_BALLOT | FIELD_ACCEPTED_SLOT | FIELD_INCARNATION | FIELD_DURABLE,
+	[PAXOS_MESSAGE_INTENT] = FIELD_INCARNATION | FIELD_NUMBER,
+	[PAXOS_MESSAGE_HOLD] = FIELD_INCARNATION | FIELD_NUMBER | FIELD_ORIGIN_INCARNATION
 };
 
 bool
@@ -104,13 +111,14 @@ static const NumberField number_fields[] = {
 	{FIELD_DURABLE, offsetof(PaxosMessage, durable_position)},
 	{FIELD_LEASE, offsetof(PaxosMessage, lease_ms)},
 	{FIELD_PERFORMED, offsetof(PaxosMessage, performed_slot)},
-	{FIELD_HOLDER, offsetof(PaxosMessage, holder_ms)}
+	{FIELD_HOLDER, offsetof(PaxosMessage, holder_ms)},
+	{FIELD_ORIGIN_INCARNATION, offsetof(PaxosMessage, origin_incarnation)}
 };
 
 #define NUMBER_FIELD_COUNT (sizeof(number_fields) / sizeof(number_fields[0]))
 
 /* Fields that may hold any 64-bit number: they are only echoed or compared. */
-#define FREE_FIELDS (FIELD_INCARNATION | FIELD_SENT_MS | FIELD_NUMBER | FIELD_DURABLE | FIELD_HOLDER)
+#define FREE_FIELDS (FIELD_INCARNATION | FIELD_SENT_MS | FIELD_NUMBER | FIELD_DURABLE | FIELD_HOLDER | FIELD_ORIGIN_INCARNATION)
 
 /* ---- writing ---- */
 
@@ -188,6 +196,8 @@ paxos_message_size(const PaxosMessage *message)
 		size += 1 + (size_t) message->range_count * RANGE_BYTES;
 	if (fields & FIELD_MARKS)
 		size += 1 + (size_t) message->mark_count * MARK_BYTES;
+	if (fields & FIELD_NAMED)
+		size += 1 + (size_t) message->named_count * NAMED_NODE_BYTES;
 	if (fields & FIELD_ENTRIES)
 	{
 		size += 4;
@@ -240,6 +250,17 @@ paxos_message_encode(const PaxosMessage *message, uint8_t *buffer, size_t capaci
 			put(&writer, message->marks[i].node_id, 4);
 			put(&writer, message->marks[i].incarnation, 8);
 			put(&writer, message->marks[i].position, 8);
+		}
+	}
+	if (fields & FIELD_NAMED)
+	{
+		put(&writer, message->named_count, 1);
+		for (uint32_t i = 0; i < message->named_count; i++)
+		{
+			put(&writer, message->named[i].node_id, 4);
+			put(&writer, message->named[i].is_voter ? 1 : 0, 1);
+			put(&writer, message->named[i].is_holder ? 1 : 0, 1);
+			put(&writer, message->named[i].incarnation, 8);
 		}
 	}
 	if (fields & FIELD_ENTRIES)
@@ -419,6 +440,33 @@ get_marks(Reader *reader, PaxosMessage *message)
 }
 
 static const char *
+get_named_nodes(Reader *reader, PaxosMessage *message)
+{
+	uint64_t	count = get(reader, 1);
+
+	if (reader->failed || count > PAXOS_MAX_MEMBERS)
+		return "malformed count of nodes";
+	for (uint32_t i = 0; i < count; i++)
+	{
+		PaxosNamedNode *node = &message->named[i];
+
+		node->node_id = (uint32_t) get(reader, 4);
+		if (!get_flag(reader, &node->is_voter) || !get_flag(reader, &node->is_holder))
+			return "malformed flag";
+		node->incarnation = get(reader, 8);
+		if (reader->failed)
+			return "truncated";
+
+		/* Its vote would count twice. */
+		for (uint32_t j = 0; j < i; j++)
+			if (message->named[j].node_id == node->node_id)
+				return "node named twice";
+	}
+	message->named_count = (uint32_t) count;
+	return NULL;
+}
+
+static const char *
 get_fields(Reader *reader, PaxosMessage *message, PaxosMessageEntry *entries)
 {
 	uint32_t	fields = message_fields[message->type];
@@ -455,6 +503,8 @@ get_fields(Reader *reader, PaxosMessage *message, PaxosMessageEntry *entries)
 		why = get_ranges(reader, message);
 	if (why == NULL && (fields & FIELD_MARKS))
 		why = get_marks(reader, message);
+	if (why == NULL && (fields & FIELD_NAMED))
+		why = get_named_nodes(reader, message);
 	if (why == NULL && (fields & FIELD_ENTRIES))
 		why = get_entries(reader, message, entries);
 	return why;

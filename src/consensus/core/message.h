@@ -19,6 +19,7 @@
  * preceded by a u32 count; an entry is u8 kind, u32 origin, u64 incarnation, u64 sequence, u32 length, bytes, in a PROMISE preceded by
  * u64 slot and a ballot.  In ACCEPT and LEARN entry i is of slot first_slot + i.
  * The marks of a HEARTBEAT are preceded by a u8 count; each is u32 node id, u64 incarnation, u64 position.
+ * The nodes of a VOUCH are preceded by a u8 count; each is u32 node id, u8 is_voter, u8 is_holder, u64 incarnation.
  */
 #ifndef PAXOS_MESSAGE_H
 #define PAXOS_MESSAGE_H
@@ -90,6 +91,17 @@ typedef enum PaxosMessageType
 	 * answers only if the asker and it are a quorum.  Needs no step of the receiver (paxos_answer_probe)
 	 */
 	PAXOS_MESSAGE_READ_PROBE,
+
+	/* The rest belong to early_choice.c.  Release 1.5 does not know them. */
+
+	/* Every slot up to first_slot is chosen once `number` of the named voters, and all named holders, have it */
+	PAXOS_MESSAGE_VOUCH,
+	/* To other followers: in this ballot, everything up to accepted_slot is accepted and durable here */
+	PAXOS_MESSAGE_VOTE,
+	/* To other followers: the sender has forwarded its proposal with the sequence `number` */
+	PAXOS_MESSAGE_INTENT,
+	/* The answer: reads under the sender's lease wait for the proposal `number` of origin_incarnation */
+	PAXOS_MESSAGE_HOLD,
 	PAXOS_MESSAGE_TYPE_END
 } PaxosMessageType;
 
@@ -117,6 +129,15 @@ typedef struct PaxosDurableMark
 	uint64_t	position;
 } PaxosDurableMark;
 
+/* A node whose acceptance the sender of a VOUCH still waits for. */
+typedef struct PaxosNamedNode
+{
+	uint32_t	node_id;
+	bool		is_voter;		/* its vote counts toward the missing ones */
+	bool		is_holder;
+	uint64_t	incarnation;	/* of a holder: the one that has the grant */
+} PaxosNamedNode;
+
 struct PaxosMessage
 {
 	PaxosMessageType type;
@@ -128,6 +149,7 @@ struct PaxosMessage
 	PaxosSlot	accepted_slot;
 	PaxosSlot	delivered_slot;
 	uint64_t	incarnation;
+	uint64_t	origin_incarnation;
 	uint64_t	round;
 	uint64_t	sent_ms;
 	uint64_t	number;
@@ -142,6 +164,8 @@ struct PaxosMessage
 	PaxosSlotRange ranges[PAXOS_MAX_RANGES];
 	uint32_t	mark_count;
 	PaxosDurableMark marks[PAXOS_MAX_MEMBERS];
+	uint32_t	named_count;
+	PaxosNamedNode named[PAXOS_MAX_MEMBERS];
 	uint32_t	entry_count;
 	const PaxosMessageEntry *entries;
 };

@@ -160,6 +160,7 @@ flush(PaxosCore *core)
 		proposer_flush(core);
 		transfer_flush(core);
 	}
+	early_choice_flush(core);
 	proposals_flush(core);
 	reads_flush(core);
 	if (core->report_due)
@@ -185,6 +186,13 @@ is_for_silent(const PaxosMessage *message)
 	return message->type == PAXOS_MESSAGE_LEARN || message->type == PAXOS_MESSAGE_TRIMMED;
 }
 
+/* Only some nodes send these, and only during writes, so they say nothing about who is reachable. */
+static bool
+is_between_followers(const PaxosMessage *message)
+{
+	return message->type == PAXOS_MESSAGE_VOTE || message->type == PAXOS_MESSAGE_INTENT || message->type == PAXOS_MESSAGE_HOLD;
+}
+
 static void
 on_message(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 {
@@ -193,7 +201,8 @@ on_message(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 	PAXOS_ASSERT(from != 0 && message != NULL);
 	if (from == core->settings.node_id || (core->is_silent && !is_for_silent(message)))
 		return;
-	if (peer != NULL && message->type != PAXOS_MESSAGE_READ_ANSWER)	/* which its core may know nothing of */
+	if (peer != NULL && !is_between_followers(message) &&
+		message->type != PAXOS_MESSAGE_READ_ANSWER)	/* which its core may know nothing of */
 		peer->last_contact_ms = core->now_ms;
 	note_durable(core, from, message->incarnation, message->durable_position);
 	for (uint32_t i = 0; i < message->mark_count; i++)
@@ -248,6 +257,12 @@ on_message(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 		case PAXOS_MESSAGE_HAND_OVER:
 			election_on_hand_over(core, from, message);
 			break;
+		case PAXOS_MESSAGE_VOUCH:
+		case PAXOS_MESSAGE_VOTE:
+		case PAXOS_MESSAGE_INTENT:
+		case PAXOS_MESSAGE_HOLD:
+			early_choice_on_message(core, from, message);
+			break;
 		case PAXOS_MESSAGE_TYPE_END:
 			PAXOS_ASSERT(false);
 			break;
@@ -262,6 +277,7 @@ on_link(PaxosCore *core, uint32_t peer_id, bool link_up)
 	if (peer == NULL)
 		return;
 	peer->link_up = link_up;
+	peer->knows_early_choice = false;	/* early_choice.c, rule 8 */
 	if (link_up)
 	{
 		proposer_link_up(core, peer);

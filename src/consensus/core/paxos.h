@@ -130,6 +130,8 @@ typedef struct PaxosSettings
 	uint32_t	lease_ms;		/* that this node asks for when it leads; at most the next */
 	uint32_t	longest_lease_ms;	/* that anyone may ask for: the same on every node, and over the life of a cluster */
 	uint32_t	clock_drift_percent;	/* by which any clock may run faster or slower than time */
+
+	uint32_t	distant_ms;		/* the shortest round trip for which early_choice.c is worth its price */
 } PaxosSettings;
 
 typedef struct PaxosCore PaxosCore;
@@ -351,6 +353,12 @@ extern void paxos_set_may_lead(PaxosCore *core, bool may_lead);
 extern void paxos_set_wants_lease(PaxosCore *core, bool wants_lease);
 
 /*
+ * Lets this node send the messages of early_choice.c to a member.  False at first, and again after
+ * each PAXOS_EVENT_LINK for it, since the member may have come back with an older release.
+ */
+extern void paxos_allow_early_choice(PaxosCore *core, uint32_t node_id, bool is_allowed);
+
+/*
  * How far this node has performed what it works off while it comes, before it has to; 0: there is nothing of the kind.  A number of the host's, of no meaning to
  * the core, which tells all members the least of these: who makes such work may go no faster than others do it.
  */
@@ -419,6 +427,7 @@ typedef struct PaxosReadState
 	uint32_t	node_id;
 	bool		answers;		/* false: silent, or nothing is published */
 	bool		leads;			/* in the promised ballot, and is ready */
+	bool		awaits_commit;	/* a follower may acknowledge a commit before this node knows it as chosen */
 	PaxosBallot promised;
 	PaxosSlot	chosen_slot;	/* of a leader or under a lease, else 0 */
 
@@ -428,7 +437,7 @@ typedef struct PaxosReadState
 	 */
 	PaxosSlot	told_slot;
 	uint64_t	lease_until_ms;
-	uint64_t	holds_until_ms; /* a follower's lease, even while a write under way keeps lease_until_ms at 0 */
+	uint64_t	holds_until_ms; /* the lease, even while a write under way keeps lease_until_ms at 0 */
 	uint32_t	quorum_size;	/* and the voters, of a leader's configuration in force; else none */
 	uint32_t	voter_count;
 	uint32_t	voters[PAXOS_MAX_MEMBERS];

@@ -16,6 +16,8 @@
  *	 proposals.c	what this node proposed and has not yet learned
  *	 reads.c		read indexes
  *	 lease.c		for how long an answer to a heartbeat binds, and what the leader may conclude
+ *	 follower_lease.c	the leader's grants, and the holders' leases
+ *	 early_choice.c	followers that count the votes for a slot themselves
  *	 timeouts.c		what of the time that passes is nobody's silence
  *	 config.c		members and quorums
  *
@@ -36,6 +38,9 @@
 #define LARGE_VALUE_BYTES 16384 /* worth a message of its own */
 #define ANNOUNCE_DELAY_MS 5		/* that slots are chosen waits this long for an ACCEPT to carry it, if nobody waits for it */
 #define MAX_DOUBLINGS 3			/* of timeouts that repeat */
+#define ROUND_TRIP_SAMPLES 8	/* a peer's usual round trip is the shortest of so many */
+#define EARLY_SLOTS 4			/* with more open slots, the leader vouches for none */
+#define MAX_HOLDS 16			/* further INTENTs get no answer */
 
 /* ---- small parts ---- */
 
@@ -65,6 +70,8 @@ typedef struct Slot
 	PaxosBallot reported_ballot;
 	PaxosBallot proposed_ballot;	/* the own ballot in which this node proposed here; the votes are for it */
 	uint32_t	votes;			/* bit i: members[i] accepted in proposed_ballot */
+	uint16_t	named_voters;	/* by the last VOUCH in proposed_ballot; bits as in `votes` */
+	uint16_t	named_holders;
 	bool		chosen;			/* `value` is the chosen one */
 } Slot;
 
@@ -127,8 +134,48 @@ typedef struct LeaseGrant
 	uint64_t	asked_ms;		/* when the REPORT arrived */
 	uint64_t	until_ms;		/* by then all grants have expired; 0: they have */
 	PaxosSlot	slot;			/* accepted there at the last grant */
+	uint64_t	granted_incarnation;	/* the newest that got a grant */
 	uint64_t	penalty_until_ms;
 } LeaseGrant;
+
+/* The last VOUCH that this node has received for a slot (early_choice.c). */
+typedef struct Voucher
+{
+	PaxosBallot ballot;
+	PaxosSlot	slot;
+	uint64_t	missing_votes;
+	uint32_t	named_count;
+	PaxosNamedNode named[PAXOS_MAX_MEMBERS];
+} Voucher;
+
+/* A proposal that this node has announced, and the nodes that have answered with HOLD. */
+typedef struct Intent
+{
+	uint64_t	sequence;
+	uint64_t	until_ms;		/* the answers count until then */
+	uint32_t	holder_count;
+	PaxosNamedNode holders[PAXOS_MAX_MEMBERS];
+} Intent;
+
+/* Another node's proposal, for which reads under this node's lease wait. */
+typedef struct Hold
+{
+	PaxosProposalId id;
+	uint64_t	number;			/* 1, 2, 3, … */
+	uint64_t	until_ms;
+} Hold;
+
+typedef struct EarlyChoice
+{
+	PaxosSlot	vouched_slot;	/* leader: followers may find slots chosen up to here before it does */
+	PaxosSlot	voted_slot;		/* of the last VOTE in leader_ballot */
+	Voucher		vouchers[EARLY_SLOTS];	/* by slot % EARLY_SLOTS */
+	bool		announces;		/* the leader has vouched for this node's last proposal */
+	Intent		intents[EARLY_SLOTS];	/* by sequence % EARLY_SLOTS */
+	uint64_t	last_hold;
+	uint32_t	hold_count;
+	Hold		holds[MAX_HOLDS];	/* oldest first; not in Peer, so that they outlast a configuration */
+} EarlyChoice;
 
 /* peers[i] is config.members[i]; the own entry is there as well, and unused but for its flags. */
 typedef struct Peer
@@ -142,6 +189,8 @@ typedef struct Peer
 	/* as reported, whoever leads */
 	uint64_t	last_contact_ms;
 	uint32_t	round_trip_ms;
+	uint64_t	round_trip_count;
+	uint32_t	round_trips_ms[ROUND_TRIP_SAMPLES];	/* the latest ones, as a ring */
 	uint64_t	durable_position;	/* the highest that it, or the leader, told … */
 	uint64_t	durable_incarnation;	/* … of its newest start that said so */
 	uint64_t	incarnation;	/* of the start that the next three are from */
@@ -172,6 +221,11 @@ typedef struct Peer
 	bool		forwards_dropped;	/* there was no room for something that it forwarded … */
 	uint32_t	dropped_length; /* … the first of them as long as this */
 
+	/* early_choice.c */
+	bool		knows_early_choice;
+	PaxosBallot vote_ballot;	/* of its last VOTE */
+	PaxosSlot	vote_slot;
+
 	/* teaching what is chosen */
 	bool		teach_wanted;	/* by a node that does not lead: it asked to lead but is behind */
 	PaxosSlot	teach_slot;		/* sent from here on */
@@ -187,7 +241,8 @@ typedef struct PendingRead
 	uint64_t	number;			/* own read sent to the leader: the request's number; 0: not sent */
 	uint64_t	round;			/* leader: the heartbeat round that confirms it; 0: none yet */
 	PaxosSlot	read_index;
-	PaxosSlot	lease_slot;		/* a holder's read needs no answer once this is chosen; 0: none */
+	PaxosSlot	lease_slot;		/* the read needs no round or answer once this is chosen; 0: none */
+	uint64_t	hold;			/* and once the holds up to this number have ended; 0: it has met none */
 	uint64_t	deadline_ms;
 } PendingRead;
 
@@ -237,6 +292,8 @@ struct PaxosCore
 	uint64_t	holds_until_ms; /* granted in leader_ballot */
 	uint64_t	granted_until_ms;	/* by this node, to anyone */
 	uint64_t	crowded_ms;		/* when this leader last had many open slots */
+
+	EarlyChoice early;
 
 	/* learner */
 	PaxosSlot	chosen_slot;
@@ -451,6 +508,7 @@ extern void proposer_add_peer(PaxosCore *core, Peer *peer);
 extern void proposer_drop_peer(PaxosCore *core, Peer *peer);	/* it is no member any more */
 extern void proposer_link_up(PaxosCore *core, Peer *peer);
 extern void proposer_note_answer(PaxosCore *core, Peer *peer);
+extern uint32_t proposer_usual_round_trip_ms(const Peer *peer);	/* 0 until there are enough samples */
 extern uint64_t proposer_quorum_contact_ms(const PaxosCore *core);
 extern uint32_t proposer_count_answering(const PaxosCore *core, uint64_t now_ms, uint64_t within_ms, bool is_fresh);
 extern bool proposer_quorum_is_fresh(const PaxosCore *core, uint64_t now_ms);
@@ -489,6 +547,7 @@ extern void reads_on_answer(PaxosCore *core, uint32_t from, const PaxosMessage *
 extern void reads_on_probe(PaxosCore *core, uint32_t from, const PaxosMessage *message);
 extern void reads_leader_changed(PaxosCore *core);	/* or the link to it is a new one */
 extern void reads_step_down(PaxosCore *core);
+extern void reads_hold_expired(PaxosCore *core);
 extern void reads_confirm(PaxosCore *core); /* a heartbeat was answered */
 extern bool reads_want_round(const PaxosCore *core);
 extern void reads_begin_round(PaxosCore *core); /* heartbeat_round is the new one */
@@ -523,8 +582,19 @@ extern PaxosSlot follower_lease_read_index(const PaxosCore *core);	/* 0: no leas
 extern void follower_lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message);
 extern void follower_lease_grant(PaxosCore *core, Peer *peer, PaxosMessage *heartbeat);
 extern bool follower_leases_allow(const PaxosCore *core, const Slot *entry);	/* may it count as chosen? */
+extern bool follower_leases_are_crowded(const PaxosCore *core);	/* many slots were open a moment ago */
 extern void follower_leases_expire(PaxosCore *core);
 extern uint64_t follower_leases_deadline(const PaxosCore *core);
+
+/* ---- early_choice.c ---- */
+extern void early_choice_on_message(PaxosCore *core, uint32_t from, const PaxosMessage *message);
+extern void early_choice_announce(PaxosCore *core, uint64_t sequence);
+extern void early_choice_advance(PaxosCore *core);	/* votes and learns; report_slot has moved */
+extern void early_choice_delivered(PaxosCore *core, const Slot *entry);
+extern void early_choice_flush(PaxosCore *core);
+extern bool early_choice_is_pending(const PaxosCore *core);	/* PaxosReadState.awaits_commit */
+extern uint64_t early_choice_newest_hold(const PaxosCore *core);	/* 0: there is none */
+extern bool early_choice_holds_up_to(const PaxosCore *core, uint64_t number);	/* is one of these open? */
 
 /* ---- read_probe.c ---- */
 extern bool read_state_is_quorum_with(const PaxosReadState *state, uint32_t node_id);	/* it leads, and the two are a majority, or the leader alone */

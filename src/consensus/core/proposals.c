@@ -252,6 +252,7 @@ forward_frame(PaxosCore *core)
 		if (forward->entry_count > 0 && bytes + entry_bytes > PAXOS_FRAME_TARGET_BYTES)
 			break;
 		core_fill_entry(&entries[forward->entry_count++], 0, (PaxosBallot) {0, 0}, value);
+		early_choice_announce(core, value->id.sequence);
 		bytes += entry_bytes;
 		core->outstanding_next++;
 		value = skip_to_next(core);

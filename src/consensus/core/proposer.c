@@ -205,6 +205,7 @@ proposer_propose(PaxosCore *core, PaxosValue *value)
 	entry->reported_value = NULL;
 	entry->proposed_ballot = core->ballot;
 	entry->votes = 0;
+	entry->named_voters = entry->named_holders = 0;
 	if (value->kind == PAXOS_VALUE_CONFIG)
 		core->barrier_slot = slot;
 	if (value->length >= LARGE_VALUE_BYTES)
@@ -377,11 +378,23 @@ note_round_trip(PaxosCore *core, Peer *peer, uint64_t sent_ms)
 	if (sent_ms == 0 || sent_ms > core->now_ms)
 		return;
 	peer->round_trip_ms = (uint32_t) min_u64(core->now_ms - sent_ms, UINT32_MAX);
+	peer->round_trips_ms[peer->round_trip_count++ % ROUND_TRIP_SAMPLES] = peer->round_trip_ms;
 	if (!peer->link_up && sent_ms > peer->link_down_ms)
 	{
 		peer->link_up = true;
 		proposer_link_up(core, peer);
 	}
+}
+
+/* A busy node answers late, so only the shortest of the recent round trips shows the distance. */
+uint32_t
+proposer_usual_round_trip_ms(const Peer *peer)
+{
+	uint64_t	shortest_ms = UINT32_MAX;
+
+	for (int i = 0; i < ROUND_TRIP_SAMPLES; i++)
+		shortest_ms = min_u64(shortest_ms, peer->round_trips_ms[i]);
+	return (uint32_t) shortest_ms;
 }
 
 /* Phase 2b arrives; or the progress of a node that this one teaches. */

@@ -13,8 +13,8 @@
 
 #include <string.h>
 
-void
-paxos_read_state(const PaxosCore *core, PaxosReadState *state)
+static void
+fill_state(const PaxosCore *core, PaxosReadState *state)
 {
 	memset(state, 0, sizeof(*state));
 	follower_lease_fill_state(core, state);
@@ -31,6 +31,24 @@ paxos_read_state(const PaxosCore *core, PaxosReadState *state)
 	for (uint32_t i = 0; i < core->config.member_count; i++)
 		if (core->config.members[i].is_voter)
 			state->voters[state->voter_count++] = core->config.members[i].node_id;
+}
+
+void
+paxos_read_state(const PaxosCore *core, PaxosReadState *state)
+{
+	fill_state(core, state);
+
+	/* early_choice.c, rule 2: a follower may have known of this slot before the leader told it. */
+	if (state->leads)
+		state->told_slot = max_u64(state->told_slot, core->early.vouched_slot);
+
+	/* Rules 2 and 5 there.  Backends ask the core, which answers when it knows the slot as chosen. */
+	state->awaits_commit = early_choice_is_pending(core);
+	if (state->awaits_commit)
+	{
+		state->holds_until_ms = max_u64(state->holds_until_ms, state->lease_until_ms);
+		state->lease_until_ms = 0;
+	}
 }
 
 static bool
@@ -60,6 +78,8 @@ read_probe_answer(const PaxosReadState *state, uint32_t from, const PaxosMessage
 		return false;
 	if (asks_leader && !read_state_is_quorum_with(state, from))
 		return false;
+	if (asks_leader && state->awaits_commit)
+		return false;			/* early_choice.c, rule 2 */
 	answer->ballot = probe->ballot;
 	answer->number = probe->number;
 	answer->flag = true;

@@ -16,6 +16,9 @@
  * quorum, instead of a heartbeat to all, and a voter that is a quorum together with the leader probes it.  What is not answered so is
  * confirmed by the next heartbeat, or asked once more by a READ_REQUEST.
  *
+ * While the leader has vouched for an open slot, that slot is the read index, and the answer waits until it is chosen
+ * (early_choice.c, rule 2).
+ *
  * Invariants
  *	 1. Reads stand in the order in which they were asked; so do their deadlines, and their rounds: those without a round are last.
  *	 2. A round confirms only reads that were asked before its heartbeats or probes were made.
@@ -92,6 +95,8 @@ remove_first(PaxosCore *core, size_t count)
 void
 reads_on_event(PaxosCore *core, uint64_t read_id)
 {
+	PendingRead *read;
+
 	if (core->reads.count >= MAX_PENDING_READS)
 	{
 		give_result(core, read_id, false, 0);
@@ -99,10 +104,15 @@ reads_on_event(PaxosCore *core, uint64_t read_id)
 	}
 	if (core->now_ms < lease_until_ms(core))
 	{
-		give_result(core, read_id, true, core->chosen_slot);
+		if (early_choice_is_pending(core))
+			add_read(core, read_id, 0)->lease_slot = core->early.vouched_slot;
+		else
+			give_result(core, read_id, true, core->chosen_slot);
 		return;
 	}
-	add_read(core, read_id, 0)->lease_slot = follower_lease_read_index(core);
+	read = add_read(core, read_id, 0);
+	read->lease_slot = follower_lease_read_index(core);
+	read->hold = early_choice_newest_hold(core);	/* early_choice.c, rule 5 */
 	if (is_leader(core) && core->is_ready && config_quorum_size(core) == 1)
 	{
 		core->heartbeat_round++;
@@ -116,11 +126,13 @@ reads_on_request(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 {
 	Peer	   *peer = config_peer(core, from);
 	PaxosReadState state;
+	bool		needs_no_round;
 
 	if (!is_leader(core) || peer == NULL || core->reads.count >= MAX_PENDING_READS)
 		return;					/* it asks again, or somebody else */
 	paxos_read_state(core, &state);
-	if (read_state_is_quorum_with(&state, from) || core->now_ms < state.lease_until_ms)
+	needs_no_round = read_state_is_quorum_with(&state, from) || core->now_ms < lease_until_ms(core);
+	if (needs_no_round && !state.awaits_commit)
 	{
 		PendingRead read = {.read_id = message->number, .from = from, .read_index = state.chosen_slot};
 
@@ -130,7 +142,7 @@ reads_on_request(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 	for (size_t i = 0; i < core->reads.count; i++)
 		if (pending(core)[i].from == from && pending(core)[i].read_id == message->number)
 			return;
-	add_read(core, message->number, from);
+	add_read(core, message->number, from)->lease_slot = needs_no_round ? core->early.vouched_slot : 0;
 }
 
 void
@@ -142,6 +154,8 @@ reads_on_probe(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 	paxos_read_state(core, &state);
 	if (read_probe_answer(&state, from, message, answer))
 		core_send(core, from, answer);
+	else if (state.leads && state.awaits_commit && ballot_equal(message->ballot, core->ballot))
+		reads_on_request(core, from, message);	/* or the asker would wait for its resend interval */
 }
 
 static void
@@ -221,7 +235,7 @@ reads_begin_round(PaxosCore *core)
 	for (size_t i = core->reads.count; i > 0 && pending(core)[i - 1].round == 0; i--)
 	{
 		pending(core)[i - 1].round = core->heartbeat_round;
-		pending(core)[i - 1].read_index = core->chosen_slot;	/* what was adopted is delivered, so below it */
+		pending(core)[i - 1].read_index = max_u64(core->chosen_slot, core->early.vouched_slot);	/* what was adopted is below it */
 	}
 }
 
@@ -297,7 +311,8 @@ reads_confirm(PaxosCore *core)
 	if (core->reads.count == 0 || !is_leader(core) || !core->is_ready)
 		return;
 	confirmed = quorum_round(core);
-	while (done < core->reads.count && pending(core)[done].round != 0 && pending(core)[done].round <= confirmed)
+	while (done < core->reads.count && pending(core)[done].round != 0 && pending(core)[done].round <= confirmed &&
+		   pending(core)[done].read_index <= core->chosen_slot)
 		answer(core, &pending(core)[done++], true);
 	if (done > 0)
 		remove_first(core, done);
@@ -377,20 +392,33 @@ ask_leader(PaxosCore *core)
 	ask_for_first_time(core, core->read_number);
 }
 
-/* A holder's read that met a write ends when that is chosen, unless the leader answers first. */
+/* A read under a lease that met a write ends when that is chosen, unless its round ends first. */
 static void
 answer_under_lease(PaxosCore *core)
 {
 	size_t		done = 0;
 
 	while (done < core->reads.count && pending(core)[done].lease_slot != 0 &&
-		   pending(core)[done].lease_slot <= core->chosen_slot)
+		   pending(core)[done].lease_slot <= core->chosen_slot &&
+		   !early_choice_holds_up_to(core, pending(core)[done].hold))
 	{
-		give_result(core, pending(core)[done].read_id, true, pending(core)[done].lease_slot);
-		done++;
+		PendingRead *read = &pending(core)[done++];
+
+		/* The proposals of its holds have been delivered, in slots that may be after lease_slot. */
+		read->read_index = read->hold != 0 ? core->chosen_slot : read->lease_slot;
+		answer(core, read, true);
 	}
 	if (done > 0)
 		remove_first(core, done);
+}
+
+/* early_choice.c, rule 7: the proposal may have been acknowledged, though it has not come. */
+void
+reads_hold_expired(PaxosCore *core)
+{
+	for (size_t i = 0; i < core->reads.count; i++)
+		if (pending(core)[i].hold != 0)
+			pending(core)[i].lease_slot = 0;
 }
 
 void

@@ -19,6 +19,7 @@ typedef struct ReadLease
 	pg_atomic_uint64 until_ms;
 	pg_atomic_uint64 index;
 	pg_atomic_uint64 held_until_ms;
+	pg_atomic_uint32 awaits_commit;
 	pg_atomic_uint32 is_independent;
 } ReadLease;
 
@@ -30,6 +31,7 @@ initialize_shared(void)
 	pg_atomic_init_u64(&lease->until_ms, 0);
 	pg_atomic_init_u64(&lease->index, 0);
 	pg_atomic_init_u64(&lease->held_until_ms, 0);
+	pg_atomic_init_u32(&lease->awaits_commit, 0);
 	pg_atomic_init_u32(&lease->is_independent, 0);
 }
 
@@ -73,6 +75,18 @@ bool
 read_lease_is_held(void)
 {
 	return (uint64) monotonic_us() / 1000 < pg_atomic_read_u64(&lease->held_until_ms);
+}
+
+void
+read_lease_note_awaited_commit(bool awaits_commit)
+{
+	pg_atomic_write_u32(&lease->awaits_commit, awaits_commit ? 1 : 0);
+}
+
+bool
+read_lease_awaits_commit(void)
+{
+	return pg_atomic_read_u32(&lease->awaits_commit) != 0;
 }
 
 void

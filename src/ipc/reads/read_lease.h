@@ -16,6 +16,7 @@
  * nothing can have been chosen without the leader's knowledge, and later commits need not be seen.
  * An early end of the lease is visible here before any other node learns of it.
  * A follower sets `until` to 0 before it reports a slot as accepted, until that slot is chosen.
+ * So does any node before it lets a follower acknowledge a commit early (core/early_choice.c).
  *
  * Do not reorder the reader's steps: an index read first could date from before this node led.
  */
@@ -33,6 +34,13 @@ extern const SharedArea read_lease_area;
  * unchanged.  held_until_ms is for read_lease_is_held().
  */
 extern void read_lease_publish(uint64 until_ms, uint64 index, uint64 held_until_ms);
+
+/*
+ * May a distant follower have acknowledged a commit that this node does not know as chosen, or has
+ * not even received?  This is only a hint that a write should pass the read barrier first.
+ */
+extern void read_lease_note_awaited_commit(bool awaits_commit);
+extern bool read_lease_awaits_commit(void);
 
 /* Client backends.  Returns false if there is no valid lease. */
 extern bool read_lease_index(uint64 *index);

@@ -274,6 +274,12 @@ utility_barrier(bool owns_snapshot)
 		renew_call_snapshot();
 }
 
+static bool
+lags_visibly(void)
+{
+	return shmem_lags_visibly(turn_applied_index()) || read_lease_awaits_commit();
+}
+
 /*
  * A node that lags visibly waits all the same: else a client that changes on it what another has just changed elsewhere, one after the
  * other, would get a needless 40001.  A node with a lease knows of every acknowledged commit, so there
@@ -283,14 +289,14 @@ static bool
 may_write_unchecked(const QueryDesc *query)
 {
 	return !IsolationUsesXactSnapshot() && !IsSubTransaction() && query->instrument_options == 0 &&
-		!shmem_lags_visibly(turn_applied_index()) && !turn_lacks_given_up();
+		!lags_visibly() && !turn_lacks_given_up();
 }
 
 /* Likewise for a plain INSERT, but only where the wait needs no round trip. */
 static bool
 insert_waits_first(void)
 {
-	return writer_is_multi_primary() && shmem_lags_visibly(turn_applied_index()) && read_lease_is_held();
+	return writer_is_multi_primary() && lags_visibly() && read_lease_is_held();
 }
 
 static bool
