@@ -137,6 +137,60 @@ lagging_holder_delays_one_write(void)
 	stop_cluster();
 }
 
+/* Returns the time of a write while the disks of the nodes from first_id on need disk_ms. */
+static uint64_t
+write_with_slow_disks(uint32_t first_id, uint64_t disk_ms)
+{
+	int			before = times_effective(1, "w");
+	uint64_t	took_ms = 0;
+
+	run_past_a_heartbeat(1);
+	propose(1, "w");
+	for (uint64_t i = 0; i < LEASE_MS; i++)
+	{
+		for (uint32_t id = first_id; id <= HOLDER; id++)
+			cluster.nodes[id].disk_is_held = i < disk_ms;
+		took_ms += times_effective(1, "w") == before;
+		run(1);
+	}
+	return took_ms;
+}
+
+/* Returns how many of so many writes have waited for the holder.  It is slow for every nth one. */
+static int
+count_delayed_writes(int count, int nth)
+{
+	int			delayed = 0;
+
+	for (int i = 0; i < count; i++)
+		delayed += write_with_slow_disks(HOLDER, i % nth == 0 ? 50 : 0) > 10;
+	return delayed;
+}
+
+/* The holder accepts each write before its grant expires. */
+static void
+slow_holder_loses_its_lease(void)
+{
+	start_with_voters(3);
+	run(2 * LEASE_MS);
+	ok(count_delayed_writes(10, 1) == 3 && !holds_lease(), "a holder with a slow disk delays three writes, and loses its lease");
+	run(20 * LEASE_MS);
+	ok(reads_locally(), "it gets another one later");
+	ok(count_delayed_writes(10, 1) == 1 && !holds_lease(), "and loses that with the first write if it is still slow");
+	stop_cluster();
+
+	start_with_voters(3);
+	run(2 * LEASE_MS);
+	ok(count_delayed_writes(36, 6) == 6 && holds_lease(), "a holder that is seldom late keeps its lease");
+	for (int i = 0; i < 10; i++)
+		write_with_slow_disks(1, 50);
+	ok(holds_lease(), "so does one whose disk is as slow as the others");
+	cluster.farther_ms[HOLDER] = 45;
+	run(3 * LEASE_MS);
+	ok(count_delayed_writes(10, 100) == 10 && holds_lease(), "and one that is only far away");
+	stop_cluster();
+}
+
 static void
 useless_leases_are_not_granted(void)
 {
@@ -241,6 +295,7 @@ main(void)
 	sole_voter_grants_nothing();
 	read_that_meets_a_write();
 	lagging_holder_delays_one_write();
+	slow_holder_loses_its_lease();
 	useless_leases_are_not_granted();
 	switchover_waits_for_the_grants();
 	removal_waits_for_the_grants();

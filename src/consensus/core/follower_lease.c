@@ -25,12 +25,21 @@
  * A leader that restarts keeps rule 4 by rule 3 of lease.c.
  *
  * By rule 2, a dead or lagging holder is not renewed, so it delays a write by at most one lease.
+ * A holder that keeps up, but only slowly, would delay every write.  So one that is often much later
+ * than both its distance and the majority explain gets no grant for a while.
  */
 #include "paxos_internal.h"
 
 #define ROUNDING_MS 3			/* three clock readings are rounded down */
 #define PENALTY_LEASES 20		/* a holder that let a write wait in vain gets none for so long */
 #define CROWDED_SLOTS 4			/* with so many open slots, nearly every read would meet a write */
+
+/* A holder is late if it needs twice as long as expected, and so much more. */
+#define LATE_MS 40
+
+/* Three late acceptances in a row reach the limit, and so does a steady share of more than a fifth. */
+#define LATE_POINTS 4
+#define LATENESS_LIMIT (3 * LATE_POINTS)
 
 /* So much of a duration on one clock has surely passed on any other. */
 static uint64_t
@@ -89,9 +98,60 @@ follower_lease_read_index(const PaxosCore *core)
 
 /* ---- leader ---- */
 
+static void
+penalize(const PaxosCore *core, LeaseGrant *grant)
+{
+	grant->penalty_until_ms = core->now_ms + PENALTY_LEASES * (uint64_t) core->settings.lease_ms;
+}
+
+void
+follower_leases_note_vote(PaxosCore *core, Slot *entry)
+{
+	if (core->now_ms < core->granted_until_ms && entry->majority_ms == 0 && config_is_quorum(core, entry->votes))
+		entry->majority_ms = core->now_ms;
+}
+
+/* Called before the holder's vote is counted, so a holder that completes the majority is never late. */
+static bool
+is_late(const PaxosCore *core, const Peer *peer, const Slot *entry)
+{
+	uint64_t	expected_ms;
+
+	if (entry->majority_ms == 0)
+		return false;
+	expected_ms = max_u64(proposer_usual_round_trip_ms(peer), entry->majority_ms - entry->proposed_ms);
+	return core->now_ms - entry->proposed_ms > 2 * expected_ms + LATE_MS;
+}
+
+/* Only the oldest slot of a REPORT counts, so that one stall counts once. */
+static void
+judge_acceptance(PaxosCore *core, Peer *peer, const Slot *entry)
+{
+	LeaseGrant *grant = &peer->grant;
+
+	if (entry == NULL || !ballot_equal(entry->proposed_ballot, core->ballot))
+		return;
+
+	/* The round trip says nothing about the time for a large value, and takes a while to measure. */
+	if (entry->value->length >= LARGE_VALUE_BYTES || peer->round_trip_count < ROUND_TRIP_SAMPLES)
+		return;
+	if (!is_late(core, peer, entry))
+	{
+		grant->lateness -= grant->lateness > 0;
+		return;
+	}
+
+	/* The count stays at the limit, so a node that is still slow loses its next lease at once. */
+	grant->lateness = (uint32_t) min_u64(grant->lateness + LATE_POINTS, LATENESS_LIMIT);
+	if (grant->lateness == LATENESS_LIMIT)
+		penalize(core, grant);
+}
+
 void
 follower_lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message)
 {
+	if (peer->grant.until_ms != 0 && message->accepted_slot > peer->grant.reported_slot)
+		judge_acceptance(core, peer, window_get(core, peer->grant.reported_slot + 1));
 	peer->grant.holder_ms = message->holder_ms;
 	peer->grant.incarnation = message->incarnation;
 	peer->grant.reported_slot = message->accepted_slot;
@@ -192,7 +252,7 @@ follower_leases_expire(PaxosCore *core)
 
 		/* Otherwise a holder with a crawling disk or a flapping link could delay every write. */
 		if (core->peers[i].accepted_slot == grant->slot && grant->slot + 1 < core->next_slot)
-			grant->penalty_until_ms = core->now_ms + PENALTY_LEASES * (uint64_t) core->settings.lease_ms;
+			penalize(core, grant);
 	}
 	learner_advance(core);
 }

@@ -70,6 +70,8 @@ typedef struct Slot
 	PaxosBallot reported_ballot;
 	PaxosBallot proposed_ballot;	/* the own ballot in which this node proposed here; the votes are for it */
 	uint32_t	votes;			/* bit i: members[i] accepted in proposed_ballot */
+	uint64_t	proposed_ms;
+	uint64_t	majority_ms;	/* when the votes became a majority, if that was during a grant; else 0 */
 	uint16_t	named_voters;	/* by the last VOUCH in proposed_ballot; bits as in `votes` */
 	uint16_t	named_holders;
 	bool		chosen;			/* `value` is the chosen one */
@@ -135,6 +137,7 @@ typedef struct LeaseGrant
 	uint64_t	until_ms;		/* by then all grants have expired; 0: they have */
 	PaxosSlot	slot;			/* accepted there at the last grant */
 	uint64_t	granted_incarnation;	/* the newest that got a grant */
+	uint32_t	lateness;		/* rises with each write that it delays, and falls with the others */
 	uint64_t	penalty_until_ms;
 } LeaseGrant;
 
@@ -580,6 +583,7 @@ extern void follower_lease_on_heartbeat(PaxosCore *core, const PaxosMessage *mes
 extern void follower_lease_fill_state(const PaxosCore *core, PaxosReadState *state);
 extern PaxosSlot follower_lease_read_index(const PaxosCore *core);	/* 0: no lease */
 extern void follower_lease_on_report(PaxosCore *core, Peer *peer, const PaxosMessage *message);
+extern void follower_leases_note_vote(PaxosCore *core, Slot *entry);
 extern void follower_lease_grant(PaxosCore *core, Peer *peer, PaxosMessage *heartbeat);
 extern bool follower_leases_allow(const PaxosCore *core, const Slot *entry);	/* may it count as chosen? */
 extern bool follower_leases_are_crowded(const PaxosCore *core);	/* many slots were open a moment ago */

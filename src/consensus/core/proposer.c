@@ -205,6 +205,8 @@ proposer_propose(PaxosCore *core, PaxosValue *value)
 	entry->reported_value = NULL;
 	entry->proposed_ballot = core->ballot;
 	entry->votes = 0;
+	entry->proposed_ms = core->now_ms;
+	entry->majority_ms = 0;
 	entry->named_voters = entry->named_holders = 0;
 	if (value->kind == PAXOS_VALUE_CONFIG)
 		core->barrier_slot = slot;
@@ -296,6 +298,7 @@ proposer_vote(PaxosCore *core, Slot *entry, int member_index)
 	if (!ballot_equal(entry->proposed_ballot, core->ballot))
 		return;
 	entry->votes |= 1u << member_index;
+	follower_leases_note_vote(core, entry);
 }
 
 static void
