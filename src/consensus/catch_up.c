@@ -4,9 +4,10 @@
  *
  * The core asks for more only when the peer reports progress, which takes a round trip.  With one frame
  * for each, a distant peer would get less log than the cluster writes, and never catch up.  So a request
- * is answered with a batch of frames, whose number grows with the distance.
+ * is answered with a batch of frames, whose size grows with the distance.
  *
- * Must never keep the worker from its loop for long: a batch is small, and a near peer gets one frame.
+ * Must never keep the worker from its loop for long: a batch is limited in bytes and in entries, and a near
+ * peer gets about one frame.
  */
 #include "postgres.h"
 
@@ -16,14 +17,14 @@
 
 #define TRIMMED_FRAME_BYTES 1024
 
-/* A batch has one more frame for so much of a round trip. */
+/* A batch may hold as much as one more full frame for so much of a round trip. */
 #define MS_PER_FRAME 2
 
 /* So many fit into the peer's window, and into the link's queue beside the ACCEPTs in flight. */
 #define MAX_BATCH_FRAMES 12
 
 StaticAssertDecl(MAX_BATCH_FRAMES * PAXOS_MAX_ENTRIES_PER_MESSAGE < WINDOW_SLOTS, "a batch exceeds the window");
-StaticAssertDecl(MAX_BATCH_FRAMES * PAXOS_FRAME_TARGET_BYTES < TRANSPORT_QUEUE_LIMIT_BYTES / 2, "a batch exceeds the queue");
+StaticAssertDecl((MAX_BATCH_FRAMES + 1) * PAXOS_FRAME_TARGET_BYTES < TRANSPORT_QUEUE_LIMIT_BYTES / 2, "a batch exceeds the queue");
 
 /* The last batch that was sent to a peer. */
 typedef struct Batch
@@ -74,9 +75,9 @@ frames_per_batch(uint32 to)
 	return 1;
 }
 
-/* Returns the slot after the last one in the frame. */
+/* Returns the slot after the last one in the frame, and adds the frame's length to *sent_bytes. */
 static PaxosSlot
-send_frame(uint32 to, PaxosSlot first_slot, PaxosSlot last_slot)
+send_frame(uint32 to, PaxosSlot first_slot, PaxosSlot last_slot, size_t *sent_bytes)
 {
 	PaxosValue *values[PAXOS_MAX_ENTRIES_PER_MESSAGE];
 	size_t		count = 0;
@@ -104,6 +105,7 @@ send_frame(uint32 to, PaxosSlot first_slot, PaxosSlot last_slot)
 	frame = worker_frame_buffer(bytes + 4096 + count * 128);
 	sent_count = paxos_encode_learn(worker.core, first_slot, values, count, frame, worker.frame_capacity, &frame_length);
 	(void) transport_send(to, frame, frame_length, false);
+	*sent_bytes += frame_length;
 	for (size_t i = 0; i < count; i++)
 		paxos_value_release(&worker.allocator, values[i]);
 	return first_slot + sent_count;
@@ -116,6 +118,9 @@ catch_up_serve(const PaxosCatchUp *request)
 	Batch	   *batch = find_batch(request->to);
 	bool		has_progressed = request->first_slot > batch->requested_slot;
 	PaxosSlot	slot = request->first_slot;
+	uint32		frames = frames_per_batch(request->to);
+	PaxosSlot	last_slot = Min(request->last_slot, slot + frames * PAXOS_MAX_ENTRIES_PER_MESSAGE - 1);
+	size_t		sent_bytes = 0;
 
 	/* The rest of the batch is on its way.  If it was lost, the core repeats this request. */
 	batch->requested_slot = slot;
@@ -127,10 +132,12 @@ catch_up_serve(const PaxosCatchUp *request)
 		answer_trimmed(request->to);
 		return;
 	}
-	for (uint32 frames = frames_per_batch(request->to); frames > 0 && slot <= request->last_slot; frames--)
+
+	/* Frames are no measure: one may be half empty, or hold an entry of many megabytes from release 1.0. */
+	while (slot <= last_slot && sent_bytes < frames * PAXOS_FRAME_TARGET_BYTES)
 	{
 		batch->last_frame_slot = slot;
-		slot = send_frame(request->to, slot, request->last_slot);
+		slot = send_frame(request->to, slot, last_slot, &sent_bytes);
 	}
 	elog(DEBUG2, "sent log entries " UINT64_FORMAT " to " UINT64_FORMAT " to node %u", request->first_slot, slot - 1, request->to);
 }

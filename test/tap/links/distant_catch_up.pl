@@ -32,7 +32,7 @@ $distant->start;
 $cluster->assert_same_digest('t');
 
 my @batches = map { [/sent log entries (\d+) to (\d+)/] } grep { /sent log entries/ } split(/\n/, slurp_file($leader->logfile));
-cmp_ok(max(0, map { $_->[1] - $_->[0] + 1 } @batches), '>=', 12, 'one request is answered with a dozen frames');
+is(max(0, map { $_->[1] - $_->[0] + 1 } @batches), 16, 'one request is answered with 3 MB, however many frames that takes');
 
 # The leader starts again when it sees the node's new incarnation.
 shift @batches while @batches > 1 && $batches[1][0] == $batches[0][0];
