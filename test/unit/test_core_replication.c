@@ -214,6 +214,31 @@ followers_hear_of_what_is_chosen(void)
 	stop_cluster();
 }
 
+/*
+ * Node 3 has promised a later ballot, and delivered another value in slot 1.  It tells that to its
+ * former teacher, without a ballot, and that report overtakes one from before the promise.
+ */
+static void
+progress_without_a_ballot_is_no_vote(void)
+{
+	PaxosMessage progress = {.type = PAXOS_MESSAGE_REPORT, .accepted_slot = 1, .delivered_slot = 1, .incarnation = 1};
+	PaxosMessage older = {.type = PAXOS_MESSAGE_REPORT, .incarnation = 1};
+
+	start_cluster(3, 64);
+	paxos_set_may_lead(cluster.nodes[2].core, false);
+	paxos_set_may_lead(cluster.nodes[3].core, false);
+	ok_quietly(run_until_leader() == 1, "node 1 leads");
+	run(10);
+	cluster.cut[1][2] = cluster.cut[1][3] = true;
+	propose(1, "a");
+	run(2);
+	older.ballot = status_of(1).ballot;
+	inject(3, 1, &progress);
+	inject(3, 1, &older);
+	ok(status_of(1).chosen_slot == 0, "progress that is reported without a ballot is no vote");
+	stop_cluster();
+}
+
 int
 main(void)
 {
@@ -225,5 +250,6 @@ main(void)
 	duplicates_take_effect_once();
 	follower_catches_up_from_the_journal();
 	followers_hear_of_what_is_chosen();
+	progress_without_a_ballot_is_no_vote();
 	return tap_done();
 }

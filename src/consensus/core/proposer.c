@@ -420,8 +420,10 @@ proposer_on_report(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 	lease_on_report(core, peer, message);
 	follower_lease_on_report(core, peer, message);
 	peer->performed_slot = message->performed_slot;
-	vote_range(core, peer_index(core, peer), peer->voted_slot + 1, peer->accepted_slot);
-	peer->voted_slot = max_u64(peer->voted_slot, peer->accepted_slot);
+
+	/* Not peer->accepted_slot: that may come from a report without a ballot, sent after a higher promise. */
+	vote_range(core, peer_index(core, peer), peer->voted_slot + 1, message->accepted_slot);
+	peer->voted_slot = max_u64(peer->voted_slot, message->accepted_slot);
 	for (uint32_t i = 0; i < message->range_count; i++)
 		vote_range(core, peer_index(core, peer), message->ranges[i].first, message->ranges[i].last);
 	learner_advance(core);
