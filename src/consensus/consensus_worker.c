@@ -43,6 +43,7 @@
 #include "consensus/worker_internal.h"
 #include "ipc/apply/open_requests.h"
 #include "ipc/apply/rows_to_keep.h"
+#include "ipc/flow/bulk_flow.h"
 #include "ipc/proposals/abandoned_commits.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
@@ -417,10 +418,10 @@ one_turn(void)
 		tick = worker_event(PAXOS_EVENT_TICK);
 		worker_step(&tick);
 	}
-	paxos_set_performed(worker.core, pg_atomic_read_u64(&QuorumShmem->performed_ahead));
 	paxos_status(worker.core, worker_now_ms(), &status);
 	worker.leads = status.role == PAXOS_LEADER;
 	paxos_set_wants_lease(worker.core, status.has_quorum && read_lease_is_wanted(status.role != PAXOS_LEARNER));
+	bulk_flow_note_readers(links_leader_tells_readers_slot(&status) ? status.readers_slot : 0);
 	members_note_role(status.role);
 	members_weigh_rumour(&status);
 	generation_weigh_claim(&status);
@@ -462,6 +463,7 @@ at_exit(int code, Datum argument)
 	pg_atomic_write_u64(&QuorumShmem->journal_sync_began, 0);
 	pg_atomic_write_u32(&QuorumShmem->may_write, 0);
 	lease_clock_run(false);
+	bulk_flow_note_readers(0);
 	pg_atomic_write_u32(&QuorumShmem->proposals_wanted, 1);
 	pg_atomic_write_u64(&QuorumShmem->snapshot_needed, 0);
 	read_round_note_quorum(false);

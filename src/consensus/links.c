@@ -110,6 +110,12 @@ links_busy_ms(int64 now_us)
 
 /* ---- incoming ---- */
 
+bool
+links_leader_tells_readers_slot(const PaxosStatus *status)
+{
+	return status->role == PAXOS_LEADER || transport_peer_version(status->leader_id) >= TRANSPORT_READERS_SLOT_VERSION;
+}
+
 static void
 on_frame(void *context, uint32 node_id, const uint8 *frame, size_t length)
 {

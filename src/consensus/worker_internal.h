@@ -94,6 +94,7 @@ extern void links_report_down(void);	/* once the core has started: it takes a li
 extern void links_report_traffic(void);	/* before each flush and tick */
 extern void links_allow_early_choice(void); /* before each flush */
 extern void links_send(const PaxosOutMessage *out);
+extern bool links_leader_tells_readers_slot(const PaxosStatus *status);
 extern uint64 links_busy_ms(int64 now_us);
 
 /* ---- proposing.c ---- */

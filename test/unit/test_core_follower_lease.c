@@ -210,6 +210,35 @@ useless_leases_are_not_granted(void)
 	stop_cluster();
 }
 
+/* A load on node 2 waits for the servers that want a lease, whether they have one or not. */
+static void
+origin_knows_how_far_readers_are(void)
+{
+	static char chunk[20000];
+	unsigned	heartbeats;
+	PaxosSlot	before;
+
+	memset(chunk, 'x', sizeof(chunk) - 1);
+	start_with_voters(3);
+	time_of_write("a");
+	before = status_of(1).chosen_slot;
+	cluster.nodes[HOLDER].disk_is_held = true;
+	propose(2, chunk);
+	run(2 * LEASE_MS);
+	ok(status_of(2).chosen_slot == before + 1 && status_of(2).readers_slot == before && status_of(1).readers_slot == before,
+	   "all nodes know that a reader lacks a chosen slot");
+	run_past_a_heartbeat(1);
+	heartbeats = cluster.nodes[1].sent[PAXOS_MESSAGE_HEARTBEAT];
+	cluster.nodes[HOLDER].disk_is_held = false;
+	run(5);
+	ok(status_of(2).readers_slot == before + 1 && cluster.nodes[1].sent[PAXOS_MESSAGE_HEARTBEAT] == heartbeats + 1,
+	   "the origin of a large value is told at once when the reader has it");
+	isolate(HOLDER, true);
+	run(2 * LEASE_MS);
+	ok(status_of(2).readers_slot == 0, "a silent node does not count, nor does one that wants no lease");
+	stop_cluster();
+}
+
 static void
 switchover_waits_for_the_grants(void)
 {
@@ -297,6 +326,7 @@ main(void)
 	lagging_holder_delays_one_write();
 	slow_holder_loses_its_lease();
 	useless_leases_are_not_granted();
+	origin_knows_how_far_readers_are();
 	switchover_waits_for_the_grants();
 	removal_waits_for_the_grants();
 	leader_binds_itself();

@@ -67,13 +67,13 @@ example(PaxosMessageType type)
 				.entries = mixed_entries};
 		case PAXOS_MESSAGE_REPORT:
 			message = (PaxosMessage) {.type = type, .ballot = ballot, .accepted_slot = 8, .delivered_slot = 6, .incarnation = 4,
-				.round = 77, .sent_ms = UINT64_MAX, .lease_ms = 200, .performed_slot = 5, .holder_ms = 900, .range_count = 2};
+				.round = 77, .sent_ms = UINT64_MAX, .lease_ms = 200, .readers_slot = 5, .holder_ms = 900, .range_count = 2};
 			message.ranges[0] = (PaxosSlotRange) {10, 10};
 			message.ranges[1] = (PaxosSlotRange) {12, 20};
 			return message;
 		case PAXOS_MESSAGE_HEARTBEAT:
 			return (PaxosMessage) {.type = type, .ballot = ballot, .chosen_slot = 6, .round = 3, .sent_ms = 12345, .flag = true,
-				.serves = true, .lease_ms = 200, .performed_slot = 4, .holder_ms = UINT64_MAX, .number = 4};
+				.serves = true, .lease_ms = 200, .readers_slot = 4, .holder_ms = UINT64_MAX, .number = 4};
 		case PAXOS_MESSAGE_LEARN:
 			return (PaxosMessage) {.type = type, .ballot = ballot, .first_slot = 7, .entry_count = 3, .entries = mixed_entries};
 		case PAXOS_MESSAGE_FORWARD:
@@ -144,7 +144,7 @@ same_message(const PaxosMessage *a, const PaxosMessage *b)
 		a->resume_slot == b->resume_slot && a->chosen_slot == b->chosen_slot && a->accepted_slot == b->accepted_slot &&
 		a->delivered_slot == b->delivered_slot && a->incarnation == b->incarnation && a->round == b->round &&
 		a->sent_ms == b->sent_ms && a->number == b->number && a->read_index == b->read_index && a->flag == b->flag &&
-		a->serves == b->serves && a->lease_ms == b->lease_ms && a->performed_slot == b->performed_slot &&
+		a->serves == b->serves && a->lease_ms == b->lease_ms && a->readers_slot == b->readers_slot &&
 		a->range_count == b->range_count && memcmp(a->ranges, b->ranges, a->range_count * sizeof(PaxosSlotRange)) == 0 &&
 		a->holder_ms == b->holder_ms && a->origin_incarnation == b->origin_incarnation &&
 		a->durable_position == b->durable_position && same_named_nodes(a, b) && same_entries(a, b);

@@ -258,7 +258,7 @@ acceptor_on_heartbeat(PaxosCore *core, uint32_t from, const PaxosMessage *messag
 	core->leader_served_ms = message->serves ? core->now_ms : 0;
 	core->leader_tells_delivered = true;
 	core->leader_delivered_by_all = message->delivered_slot;
-	core->leader_performed_slot = message->performed_slot;
+	core->leader_readers_slot = message->readers_slot;
 	learner_advance(core);
 	if (message->flag)
 	{
@@ -319,7 +319,6 @@ acceptor_send_report(PaxosCore *core)
 	report->round = core->report_round;
 	report->sent_ms = core->report_sent_ms;
 	report->lease_ms = lease_bound_for_ms(core, core->report_sent_ms);
-	report->performed_slot = core->performed_slot;
 	report->holder_ms = core->wants_lease ? core->now_ms : 0;
 	for (uint32_t i = 0; i < core->report_range_count; i++)
 		if (core->report_ranges[i].last > core->report_slot)

@@ -157,7 +157,7 @@ struct PaxosMessage
 	uint64_t	durable_position;	/* of the sender's journal, as its host counts */
 	uint64_t	lease_ms;
 	uint64_t	holder_ms;		/* the follower's clock: now (REPORT), or when the lease of its incarnation `number` ends (HEARTBEAT) */
-	PaxosSlot	performed_slot; /* of the sender, or (HEARTBEAT) the least of all that are heard: see paxos_set_performed */
+	PaxosSlot	readers_slot;	/* HEARTBEAT: see PaxosStatus.  Unused in a REPORT */
 	bool		flag;
 	bool		serves;
 	uint32_t	range_count;

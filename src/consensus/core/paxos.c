@@ -392,12 +392,6 @@ paxos_set_spare_delay(PaxosCore *core, uint32_t delay_ms)
 	core->spare_delay_ms = delay_ms;
 }
 
-void
-paxos_set_performed(PaxosCore *core, PaxosSlot slot)
-{
-	core->performed_slot = slot;
-}
-
 const PaxosMessage *
 paxos_message_decode(PaxosCore *core, const uint8_t *frame, size_t length, const char **why)
 {
@@ -464,7 +458,7 @@ paxos_status(const PaxosCore *core, uint64_t now_ms, PaxosStatus *status)
 	status->knows_delivered_by_all = is_leader(core) || core->leader_tells_delivered;
 	if (status->knows_delivered_by_all)
 		status->delivered_by_all = is_leader(core) ? proposer_delivered_by_all(core) : core->leader_delivered_by_all;
-	status->performed_slot = is_leader(core) ? proposer_performed_by_all(core) : core->leader_id != 0 ? core->leader_performed_slot : 0;
+	status->readers_slot = is_leader(core) ? proposer_readers_slot(core) : core->leader_id != 0 ? core->leader_readers_slot : 0;
 	status->config = core->config;
 	status->config_is_pending = is_leader(core) && (core->barrier_slot != 0 || core->waiting_config != NULL);
 	status->transfer_to = core->transfer_to;
@@ -491,7 +485,6 @@ paxos_status(const PaxosCore *core, uint64_t now_ms, PaxosStatus *status)
 		out->round_trip_ms = peer->round_trip_ms;
 		out->accepted_slot = peer->accepted_slot;
 		out->delivered_slot = peer->delivered_slot;
-		out->performed_slot = peer->performed_slot;
 		out->durable_position = peer->durable_position;
 		out->durable_incarnation = peer->durable_incarnation;
 		status->peer_count++;

@@ -267,7 +267,6 @@ typedef struct PaxosPeerStatus
 	uint32_t	round_trip_ms;
 	PaxosSlot	accepted_slot;	/* everything up to here is accepted and durable there, as far as reported */
 	PaxosSlot	delivered_slot;
-	PaxosSlot	performed_slot; /* known to the leader only; see paxos_set_performed() */
 
 	/*
 	 * Its journal was durable up to here when it said so last, to this node or to the leader, and in which of its starts that was; 0: not known.  A number that
@@ -304,7 +303,12 @@ typedef struct PaxosStatus
 	bool		knows_delivered_by_all;
 	PaxosSlot	delivered_by_all;
 	PaxosConfig config;
-	PaxosSlot	performed_slot; /* the least that paxos_set_performed() was told on a member that is heard; 0: nothing anywhere, or not known */
+
+	/*
+	 * Every responsive follower that wants a lease has the log up to here, as far as the leader knows;
+	 * 0: there is none.  A leader of release 1.5 sends another number in its place.
+	 */
+	PaxosSlot	readers_slot;
 	bool		config_is_pending;	/* leader: a configuration is under way */
 	uint32_t	transfer_to;	/* leader: a transfer to this node is under way; 0: none */
 	PaxosSlot	snapshot_needed;	/* as last told, until what was lacking is delivered; 0: the log will do, as far as is known */
@@ -357,12 +361,6 @@ extern void paxos_set_wants_lease(PaxosCore *core, bool wants_lease);
  * each PAXOS_EVENT_LINK for it, since the member may have come back with an older release.
  */
 extern void paxos_allow_early_choice(PaxosCore *core, uint32_t node_id, bool is_allowed);
-
-/*
- * How far this node has performed what it works off while it comes, before it has to; 0: there is nothing of the kind.  A number of the host's, of no meaning to
- * the core, which tells all members the least of these: who makes such work may go no faster than others do it.
- */
-extern void paxos_set_performed(PaxosCore *core, PaxosSlot slot);
 
 /* Up to there readers of other nodes wait to hear what is chosen: a leader tells at once.  Of what comes behind it others hear some milliseconds later. */
 extern void paxos_set_awaited(PaxosCore *core, PaxosSlot slot);

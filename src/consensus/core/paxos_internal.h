@@ -220,7 +220,7 @@ typedef struct Peer
 	uint64_t	answered_ms;	/* last message in this ballot */
 	uint64_t	excused_ms;		/* of the time since: this node was busy, and could not hear it */
 	uint64_t	lease_until_ms; /* it is bound to this ballot, by this node's clock; 0: not */
-	PaxosSlot	performed_slot; /* as it was told by its host; 0: none */
+	PaxosSlot	told_readers_slot;	/* in the last heartbeat to it */
 	bool		forwards_dropped;	/* there was no room for something that it forwarded … */
 	uint32_t	dropped_length; /* … the first of them as long as this */
 
@@ -318,8 +318,7 @@ struct PaxosCore
 	uint64_t	leader_served_ms;	/* when it last said that proposals are likely to end well; 0: it did not, or took it back */
 	bool		leader_tells_delivered;	/* what all have delivered: its newest heartbeat was of a version that says so */
 	PaxosSlot	leader_delivered_by_all;
-	PaxosSlot	leader_performed_slot;	/* of all, as that heartbeat says */
-	PaxosSlot	performed_slot; /* of this node's host */
+	PaxosSlot	leader_readers_slot;	/* as that heartbeat says */
 	PaxosSlot	report_slot;	/* everything up to here is accepted in leader_ballot, or known as chosen, and durable */
 	bool		report_due;
 	bool		is_handed_over; /* by that leader to this node, which is to campaign as soon as it may … */
@@ -355,6 +354,7 @@ struct PaxosCore
 	PaxosSlot	late_slot;		/* the last that was not chosen while it was held back */
 	bool		was_late;		/* no slot that was held back has been chosen in time since then */
 	PaxosSlot	large_slot;		/* the last that this node has proposed with a large value */
+	uint32_t	large_origin;	/* of that value */
 	PaxosSlot	untold_slot;	/* was chosen by untold_ms, and is told ANNOUNCE_DELAY_MS later */
 	uint64_t	untold_ms;
 	PaxosSlot	barrier_slot;	/* a configuration is proposed there; nothing after it before it is delivered */
@@ -499,7 +499,7 @@ extern bool proposer_may_propose(const PaxosCore *core);	/* a new value, now */
 extern void proposer_propose(PaxosCore *core, PaxosValue *value);	/* in next_slot; takes the reference */
 extern void proposer_place(PaxosCore *core);	/* adopts, then places what this node has outstanding */
 extern void proposer_delivered(PaxosCore *core);	/* delivered_slot moved */
-extern PaxosSlot proposer_performed_by_all(const PaxosCore *core);
+extern PaxosSlot proposer_readers_slot(const PaxosCore *core);	/* of a leader: PaxosStatus.readers_slot */
 extern PaxosSlot proposer_delivered_by_all(const PaxosCore *core);	/* of a leader: PaxosStatus.delivered_by_all */
 extern void proposer_vote(PaxosCore *core, Slot *entry, int member_index);
 extern void proposer_chosen(PaxosCore *core, const Slot *entry);

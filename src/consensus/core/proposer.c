@@ -55,7 +55,7 @@ begin_peer(PaxosCore *core, Peer *peer)
 	peer->forwards_dropped = false;
 	peer->round_answered = 0;
 	peer->lease_until_ms = 0;
-	peer->performed_slot = 0;
+	peer->told_readers_slot = 0;
 	if (!peer->promised)
 	{
 		/* What it accepted was accepted in other ballots: none of it may count for this one. */
@@ -211,7 +211,10 @@ proposer_propose(PaxosCore *core, PaxosValue *value)
 	if (value->kind == PAXOS_VALUE_CONFIG)
 		core->barrier_slot = slot;
 	if (value->length >= LARGE_VALUE_BYTES)
+	{
 		core->large_slot = slot;
+		core->large_origin = value->id.origin;
+	}
 	if (value->kind != PAXOS_VALUE_NOOP)
 		proposals_placed(core, slot, value->id);
 	if (entry->chosen)
@@ -419,7 +422,6 @@ proposer_on_report(PaxosCore *core, uint32_t from, const PaxosMessage *message)
 	note_round_trip(core, peer, message->sent_ms);
 	lease_on_report(core, peer, message);
 	follower_lease_on_report(core, peer, message);
-	peer->performed_slot = message->performed_slot;
 
 	/* Not peer->accepted_slot: that may come from a report without a ballot, sent after a higher promise. */
 	vote_range(core, peer_index(core, peer), peer->voted_slot + 1, message->accepted_slot);
@@ -598,19 +600,18 @@ proposer_delivered_by_all(const PaxosCore *core)
 	return slot;
 }
 
-/* Nobody waits for who is gone, nor for who performs nothing. */
 PaxosSlot
-proposer_performed_by_all(const PaxosCore *core)
+proposer_readers_slot(const PaxosCore *core)
 {
-	PaxosSlot	slot = core->performed_slot;
+	PaxosSlot	slot = 0;
 
 	for (uint32_t i = 0; i < core->config.member_count; i++)
 	{
 		const Peer *peer = &core->peers[i];
 
-		if ((int) i != core->self_index && peer->performed_slot != 0 && peer->link_up &&
+		if (peer->grant.holder_ms != 0 && peer->accepted_slot != 0 && peer->link_up &&
 			is_within(peer->answered_ms, core->now_ms, core->settings.election_timeout_ms))
-			slot = slot == 0 ? peer->performed_slot : min_u64(slot, peer->performed_slot);
+			slot = slot == 0 ? peer->accepted_slot : min_u64(slot, peer->accepted_slot);
 	}
 	return slot;
 }
@@ -629,7 +630,7 @@ send_heartbeat(PaxosCore *core, Peer *peer, bool wants_answer)
 	heartbeat->serves = core->is_ready && proposer_quorum_is_fresh(core, core->now_ms);
 	heartbeat->delivered_slot = proposer_delivered_by_all(core);
 	heartbeat->lease_ms = lease_wanted_ms(core);
-	heartbeat->performed_slot = proposer_performed_by_all(core);
+	heartbeat->readers_slot = peer->told_readers_slot = proposer_readers_slot(core);
 	follower_lease_grant(core, peer, heartbeat);
 	add_marks(core, heartbeat);
 	core_send(core, peer->node_id, heartbeat);
@@ -696,6 +697,15 @@ announce_chosen(PaxosCore *core, Peer *peer)
 		send_heartbeat(core, peer, false);
 }
 
+/* The origin of a load may be waiting until the slowest reader has its chunks (ipc/flow/bulk_flow.c). */
+static void
+announce_readers_slot(PaxosCore *core, Peer *peer)
+{
+	if (peer->node_id == core->large_origin && peer->told_readers_slot != 0 &&
+		peer->told_readers_slot < min_u64(core->large_slot, proposer_readers_slot(core)))
+		send_heartbeat(core, peer, false);
+}
+
 /* A peer that did not answer in time gets everything again from where it stands; the time doubles while it stays silent. */
 static uint64_t
 resend_deadline_ms(const PaxosCore *core, const Peer *peer)
@@ -739,6 +749,7 @@ flush_peer(PaxosCore *core, Peer *peer, bool heartbeat_is_due, BuiltAccept *last
 	if (needs_teaching(core, peer))
 		learner_teach(core, peer, peer->accepted_slot + 1, first_held_slot(core) - 1);
 	announce_chosen(core, peer);
+	announce_readers_slot(core, peer);
 }
 
 void

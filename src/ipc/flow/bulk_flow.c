@@ -17,6 +17,7 @@
 
 #include "base/node/config.h"
 #include "base/util/compat.h"
+#include "base/util/monotonic_clock.h"
 #include "ipc/flow/bulk_flow.h"
 #include "log/entries/chunk.h"
 
@@ -26,6 +27,13 @@
 #define LARGEST_BYTES (LOG_ENTRY_MAX_BYTES - CHUNK_HEAD_BYTES)
 #define QUICK_US ((int64) quorum_election_timeout_ms * 1000 / 8)
 #define SLOW_US ((int64) quorum_election_timeout_ms * 1000 / 4)
+#define READERS_PATIENCE_US 1000000
+
+typedef struct ChosenChunk
+{
+	uint64		log_index;
+	int64		chosen_us;
+} ChosenChunk;
 
 typedef struct BulkFlow
 {
@@ -34,6 +42,10 @@ typedef struct BulkFlow
 	int			waiting;		/* backends that hold no place and want one */
 	Size		chunk_bytes;
 	int64		quickest_us;	/* recent minimum; rises a little with each slower chunk */
+	ChosenChunk chosen[PLACES]; /* a ring of the latest ones */
+	int			oldest_chosen;
+	uint64		readers_index;	/* only the consensus worker writes these two */
+	bool		readers_are_left_behind;
 	pg_atomic_uint64 log_place;
 	pg_atomic_flag has_early_sender;
 	int			latch_count;
@@ -105,6 +117,13 @@ wake_all(void)
 	}
 }
 
+/* The caller holds the mutex. */
+static bool
+readers_lag(void)
+{
+	return flow->readers_index != 0 && flow->readers_index < flow->chosen[flow->oldest_chosen].log_index;
+}
+
 /* The check and the registration of the latch are atomic, so no wakeup is lost. */
 Size
 bulk_flow_take(int held)
@@ -116,7 +135,8 @@ bulk_flow_take(int held)
 	Assert(!is_waiting || (held == 0 && flow->waiting > 0));
 
 	/* A backend that has a place gets no second one while another backend has none. */
-	if (flow->taken < PLACES && (held == 0 || flow->waiting == 0))
+	if (flow->taken < PLACES && (held == 0 || flow->waiting == 0) &&
+		(!readers_lag() || flow->readers_are_left_behind))
 	{
 		flow->taken++;
 		chunk_bytes = flow->chunk_bytes;
@@ -145,6 +165,42 @@ bulk_flow_stop_waiting(void)
 	SpinLockRelease(&flow->mutex);
 	if (was_waiting)
 		wake_all();				/* backends that hold a place may now take another */
+}
+
+/* ---- servers on slower links ---- */
+
+void
+bulk_flow_note_chosen(uint64 log_index)
+{
+	ChosenChunk chunk = {log_index, monotonic_us()};
+
+	SpinLockAcquire(&flow->mutex);
+	flow->chosen[flow->oldest_chosen] = chunk;
+	flow->oldest_chosen = (flow->oldest_chosen + 1) % PLACES;
+	SpinLockRelease(&flow->mutex);
+}
+
+void
+bulk_flow_note_readers(uint64 log_index)
+{
+	int64		now_us;
+	bool		was_paused;
+	bool		is_paused;
+
+	if (log_index == 0 && flow->readers_index == 0)
+		return;
+	now_us = monotonic_us();
+	SpinLockAcquire(&flow->mutex);
+	was_paused = readers_lag() && !flow->readers_are_left_behind;
+	flow->readers_index = log_index;
+	if (!readers_lag())
+		flow->readers_are_left_behind = false;
+	else if (now_us - flow->chosen[flow->oldest_chosen].chosen_us > READERS_PATIENCE_US)
+		flow->readers_are_left_behind = true;
+	is_paused = readers_lag() && !flow->readers_are_left_behind;
+	SpinLockRelease(&flow->mutex);
+	if (was_paused && !is_paused)
+		wake_all();
 }
 
 /* ---- chunks before COMMIT ---- */

@@ -7,6 +7,11 @@
  * one from its proposal until it is chosen.  A backend without a place has priority over those that
  * hold one.  The time that a chunk takes determines the size of the next ones.
  *
+ * A chunk is chosen as soon as a majority has it.  A server on a slower link would fall ever farther
+ * behind, and its reads of all tables would wait for the backlog.  So no place is given out while a
+ * server that wants a lease lacks more than the last few chosen chunks.  If it does not get them
+ * within a second, the load goes on without it until it has caught up.
+ *
  * Process: client backends, consensus worker.  Locks: a private spinlock.
  */
 #ifndef QUORUM_BULK_FLOW_H
@@ -41,5 +46,11 @@ extern void bulk_flow_end_early(void);
  * Releases a place.  took_us is the time from proposal to choice, or 0 if the chunk was abandoned.
  */
 extern void bulk_flow_give_back(int64 took_us);
+
+/* Call this for a chunk that was chosen, before its place is released. */
+extern void bulk_flow_note_chosen(uint64 log_index);
+
+/* Consensus worker, in each iteration: PaxosStatus.readers_slot, or 0 to wait for no server. */
+extern void bulk_flow_note_readers(uint64 log_index);
 
 #endif							/* QUORUM_BULK_FLOW_H */

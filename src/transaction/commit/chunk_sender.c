@@ -181,6 +181,7 @@ poll_chunk(RingEntry *place)
 	if (place->number == 0)
 		sender.first_index = log_index;
 	proposal_release(place->slot);
+	bulk_flow_note_chosen(log_index);
 	free_place(place, place->is_full ? took_us : 0);
 }
 
