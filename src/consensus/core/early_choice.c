@@ -48,7 +48,7 @@
  *	 - A later leader, after a failover or a switchover, has the promise of a voter that had accepted
  *	   the slot before.  It serves reads and grants leases only after it has delivered the slot.  So
  *	   it does not matter whether the sender of a VOUCH still leads, or still runs.
- *	 - An earlier leader's lease and grants had expired when this leader was elected.
+ *	 - An earlier leader's lease and grants had expired before this one could propose (lease.c).
  *
  * quorum.force_new_cluster() keeps what its node has accepted, whoever knew that it was chosen.
  *
