@@ -34,6 +34,7 @@ use Machine;
 use MarkedChange;
 use OperatedCluster;
 use PostgreSQL::Test::Utils;
+use Region;
 use Test::More;
 
 my ($REFUSED, $DEGRADED) = (3, 6);    # exit codes of quorumctl
@@ -62,6 +63,8 @@ my %procedures = (
 	'rebuild' => { run => \&rebuild, changes => $ALL, lines => 8 },
 	'rollback' => { run => \&roll_back_disk, changes => $ALL, lines => 8, goes_back => 1 },
 	'replace' => { run => \&replace, changes => $ALL, goes_back => 1 },
+	'promote' => { run => \&promote_standby, changes => $ALL, lines => 8, goes_back => 1 },
+	'new-home' => { run => \&lose_home_directory, changes => $ALL },
 	'leave' => { run => \&leave_and_return },
 	'recover' => { run => \&recover, changes => $ALL, lines => 8 });
 
@@ -373,6 +376,15 @@ sub crash
 	return $machine->start;
 }
 
+# As when a container is created again.  Later steps, also those of quorumctl, do without the password file too.
+sub lose_home_directory
+{
+	my ($cluster, $machine, $change) = @_;
+	OperatedCluster::await('the password in the data directory', sub { grep { !-e } "$machine->{data}/pg_quorum/pgsql_tmp_passwords" });
+	unlink("$machine->{home}/.pgpass");
+	return crash($cluster, $machine, $change);
+}
+
 sub _damage_plan
 {
 	my ($machine) = @_;
@@ -443,10 +455,9 @@ sub heal
 
 # ---- repairs that make a new member
 
-sub _rejoin
+sub _call_repeatable
 {
-	my ($cluster, $machine, $change) = @_;
-	my $call = 'CALL quorum.rejoin_cluster(' . $cluster->join_arguments($machine) . ')';
+	my ($cluster, $machine, $change, $call) = @_;
 	if ($cluster->{kill_after})
 	{
 		my $timeout_ms = 100 * $cluster->{kill_after};
@@ -455,6 +466,20 @@ sub _rejoin
 	}
 	_attend($cluster, $machine, $change, $machine->psql($call)) foreach 1 .. ($cluster->{twice} ? 2 : 1);
 	return;
+}
+
+sub _rejoin
+{
+	my ($cluster, $machine, $change) = @_;
+	return _call_repeatable($cluster, $machine, $change, 'CALL quorum.rejoin_cluster(' . $cluster->join_arguments($machine) . ')');
+}
+
+sub _replace_node
+{
+	my ($cluster, $machine, $change) = @_;
+	my $password = slurp_file($Machine::password_file) =~ s/\n//r;
+	return _call_repeatable($cluster, $machine, $change,
+		'SELECT quorum.replace_node(' . $cluster->join_arguments($machine) . ", password => '$password')");
 }
 
 sub _remove
@@ -534,11 +559,37 @@ sub replace
 	my $backup = "$machine->{home}/backup";
 	$machine->run_or_die(qw(pg_basebackup --no-sync --no-manifest --checkpoint=fast -D), $backup, _login($machine));
 	_return_to_backup($cluster, $machine, $change, $backup);
-	_remove($cluster, $machine, $change->{caller});
 
 	# quorumctl would give this server settings that the others of a cluster formed in SQL lack.
-	return if $cluster->{form} ne 'sql' && _try_as_replica($cluster, $machine, $cluster->join_command($machine));
+	return _replace_node($cluster, $machine, $change) if $cluster->{form} eq 'sql';
+	_remove($cluster, $machine, $change->{caller});
+	return if _try_as_replica($cluster, $machine, $cluster->join_command($machine));
 	return _join($cluster, $machine, $change);
+}
+
+# The standby gets its primary's address.  The old primary returns at the standby's, and must serve no marked table.
+sub promote_standby
+{
+	my ($cluster, $machine, $change) = @_;
+	my $other = Machine->new($machine->name);
+	my @start_other = (qw(pg_ctl -s -w start -D), $other->{data}, '-l', $other->{log}, '-o', "-p $other->{port} -k $other->{home}");
+	$other->run_or_die(qw(pg_basebackup --no-sync --no-manifest --checkpoint=fast -R -D), $other->{data}, _login($machine));
+	$other->run_or_die(@start_other);
+	$cluster->work($machine);
+	Region::catch_up($other, $machine);
+	$machine->kill9;
+	Region::promote($other);
+	Lifecycle::stop($other);
+	my @directories = ("$other->{home}/old", $machine->{data}, $other->{data}, "$other->{home}/old");
+	rename($directories[ $_ + 1 ], $directories[$_]) or die "rename: $!\n" foreach 0 .. 2;
+	_miss($cluster, $machine, $change);
+	$machine->start;
+	_replace_node($cluster, $machine, $change);
+
+	$other->run_or_die(@start_other);
+	Region::refuses($other, 'the old primary refuses to read a marked table', 'TABLE plan', '25006', qr//);
+	$other->kill9;
+	return remove_tree($other->{data});
 }
 
 # The client moves first, because the tables of a server that has left are no longer shared.
