@@ -63,8 +63,8 @@ sub upgrade_without_n3
 sub compact_log
 {
 	my ($index) = @_;
-	$n1->sql('CREATE TABLE ballast (id int PRIMARY KEY, filler text); ALTER TABLE ballast ALTER filler SET STORAGE EXTERNAL');
-	$n1->sql(q{INSERT INTO ballast VALUES (1); SELECT quorum.replicate('ballast')});
+	$n1->sql(q{BEGIN; CREATE TABLE ballast (id int PRIMARY KEY, filler text); ALTER TABLE ballast ALTER filler SET STORAGE EXTERNAL;
+		INSERT INTO ballast VALUES (1); SELECT quorum.replicate('ballast'); COMMIT});
 	QuorumCluster::wait_until('the log to be compacted', sub {
 		$n1->sql('UPDATE ballast SET filler = repeat(md5(random()::text), 60000)', timeout => 60);
 		return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $index } $n1, $n2;
