@@ -34,6 +34,7 @@
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/reads/read_barrier.h"
+#include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/refusal.h"
@@ -281,6 +282,7 @@ Datum
 quorum_resume_tables(PG_FUNCTION_ARGS)
 {
 	Marking		marking = {.resumes = true};
+	bool		had_peers = held_peers_exist();
 	uint64		late_id;
 	CatalogBracket bracket;
 
@@ -319,6 +321,10 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 	suspended_tables_follow_catalog();	/* release 1.5 may have seen the upgrade */
 	catalog_bracket_close(&bracket);
 	(void) await_users(suspended_tables_list(REFERENCED_ALL));
+
+	/* A node that is copying the tables ends the session that has waited there, so the marking needs new ones. */
+	if (!had_peers)
+		held_peers_release();
 	marking.origin_is_upgraded = suspended_tables_are_upgraded();
 
 	/* An older local table has each server's own rows, and `overwrite` was not meant for those. */
