@@ -355,6 +355,7 @@ def _upgrade_suspended_tables(nemesis, absent):
     def is_active(server):
         """A disturbance can make any server miss the resumption."""
         if waits(server):
+            cluster.may_copy.add(server)
             server.attempt('SELECT quorum.resume_tables()')
         return state(server) == [('active',)]
 
