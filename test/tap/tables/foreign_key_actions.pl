@@ -19,10 +19,11 @@ $origin->sql(q{
 	CREATE TABLE tally (n int PRIMARY KEY);
 	SELECT quorum.replicate_tables('{users, tally}')});
 $cluster->wait_applied;
+$_->sql('CREATE ROLE app; CREATE ROLE web') foreach $cluster->nodes;
 
 # The trigger does what the row says.
 $node->sql(q{
-	CREATE ROLE app; CREATE ROLE web; CREATE SCHEMA shop; GRANT ALL ON SCHEMA public, shop TO app, web;
+	CREATE SCHEMA shop; GRANT ALL ON SCHEMA public, shop TO app, web;
 	SET quorum.ddl = 'local'; GRANT REFERENCES ON users TO app; GRANT ALL ON tally TO app; RESET quorum.ddl;
 	CREATE TABLE shop.audit (line text); GRANT ALL ON shop.audit TO PUBLIC;
 	ALTER DATABASE postgres SET search_path = public, shop; ALTER ROLE web SET datestyle = German;

@@ -121,8 +121,13 @@ $n3->stop;
 $n1->sql(q{SELECT quorum.remove_node('n3')}, timeout => 120);
 $n1->sql(q{UPDATE users SET name = 'renamed' WHERE id = 2});
 $n3->start;
-$n3->sql("CALL quorum.rejoin_cluster($arguments)", timeout => 120);
-is($n3->sql($owners), 'renamed', 'an UPDATE that the server has missed does not prevent a rejoin');
+my $rejoin = WaitingSession->new($n3);
+$rejoin->send("CALL quorum.rejoin_cluster($arguments)");
+ok($n3->poll_query_until('postgres', q{SELECT last_error ~ 'keep_references' FROM quorum.status}),
+	'a rejoin waits, because the UPDATE that it has missed looks like a reused key');
+$n3->sql('SELECT quorum.resync(keep_references => true)', timeout => 120);
+is($rejoin->outcome(120) . ' ' . $n3->sql($owners), '00000 renamed', q{the operator's word lets it finish});
+$rejoin->finish;
 
 # ---- a join of a server with rows of its own
 $n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
