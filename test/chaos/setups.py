@@ -124,8 +124,8 @@ class MarkedTables(Cluster):
             for node in self.nodes:
                 self._add_dependents(node)
             # Marking would share the first server's trigger, and makes the others' their own.
-            first.sql(f"DROP TRIGGER kept_n1 ON ledger; SELECT quorum.replicate_tables('{{{','.join(schema.MARKED)}}}')",
-                      user=self.owner)
+            first.sql('DROP TRIGGER kept_n1 ON ledger', user=self.owner)
+            first.sql(f"SELECT quorum.replicate_tables('{{{','.join(schema.MARKED)}}}')", user=self.owner)
             first.sql(_OWN_TRIGGER.format(node='n1'), user=self.owner)
         else:
             for table in schema.MARKED:

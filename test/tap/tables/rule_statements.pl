@@ -43,12 +43,12 @@ is($leader->sql(q{SELECT has_table_privilege('clerk', 'own', 'SELECT'), relrepli
 like($leader->query('CREATE INDEX ON letter (who)')->{stderr}, qr/NOTICE: .*created on this node only/, 'a plain index gives a notice');
 
 # ---- no node switches a rule off
-is($leader->sqlstate($_), '0A000', "refused: $_")
-  foreach (map { "$local $_" } 'ALTER TABLE letter DISABLE ROW LEVEL SECURITY', 'DROP POLICY mine ON letter',
+my @switching_off = map { "$local $_" } ('ALTER TABLE letter DISABLE ROW LEVEL SECURITY', 'DROP POLICY mine ON letter',
 	'CREATE POLICY open ON letter USING (true)', 'ALTER TABLE letter DISABLE TRIGGER deny', 'ALTER FUNCTION sees STRICT',
-	'ALTER SEQUENCE letter_id_seq OWNED BY NONE'),
-  'DROP FUNCTION sees CASCADE', 'DROP OWNED BY clerk', 'REASSIGN OWNED BY app TO heir', 'ALTER ROLE clerk RENAME TO c',
-  'ALTER DOMAIN cents SET DEFAULT 1', 'ALTER SEQUENCE letter_id_seq OWNED BY own.id',
+	'ALTER SEQUENCE letter_id_seq OWNED BY NONE');
+is($leader->sqlstate($_), '0A000', "refused: $_")
+  foreach @switching_off, 'DROP FUNCTION sees CASCADE', 'DROP OWNED BY clerk', 'REASSIGN OWNED BY app TO heir',
+  'ALTER ROLE clerk RENAME TO c', 'ALTER DOMAIN cents SET DEFAULT 1', 'ALTER SEQUENCE letter_id_seq OWNED BY own.id',
   'CREATE SCHEMA s GRANT INSERT ON public.letter TO clerk', q{SECURITY LABEL FOR mask ON COLUMN letter.who IS 'hidden'};
 
 # ---- a node's own trigger
