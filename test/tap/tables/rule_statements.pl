@@ -80,6 +80,9 @@ $cluster->all_show(q{SELECT pg_get_serial_sequence('fresh', 'id'), pg_get_serial
 	'public.letter_id_seq|public.spare', 'OWNED BY is shared');
 $follower->sql('DROP SEQUENCE spare');
 $cluster->all_show(q{SELECT to_regclass('spare')}, '', 'and so is DROP SEQUENCE');
+$follower->sql('CREATE TABLE counted (id serial PRIMARY KEY)');
+$leader->sql(q{CREATE TABLE counted (id int PRIMARY KEY); SELECT quorum.replicate_tables('{counted}', overwrite => true)});
+$cluster->all_show(q{SELECT pg_get_serial_sequence('counted', 'id')}, '', "a copy's own sequence does not belong to the marked table");
 
 # ---- rules that differ
 my $reported = q{SELECT coalesce(max(detail), 'nothing') FROM quorum.problems WHERE problem IN ('access_differs', 'definitions_differ')};
