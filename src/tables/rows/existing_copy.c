@@ -60,7 +60,7 @@ note_kept(uint64 table_id)
 }
 
 bool
-existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bool was_checked)
+existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bool is_accepted)
 {
 	const TableSum *sum = existing_copy_sums(relid, 0);
 
@@ -76,7 +76,7 @@ existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bo
 			return false;
 
 		name_conflict_save_rows(relid);
-		referenced_rows_remember(relid, was_checked ? REFERENCES_WERE_ACCEPTED : 0);
+		referenced_rows_remember(relid, is_accepted ? REFERENCES_WERE_ACCEPTED : 0);
 
 		/* With TRUNCATE, a transaction that has an older snapshot would find the table empty. */
 		relation = table_open(relid, RowExclusiveLock);

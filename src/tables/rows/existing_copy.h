@@ -21,9 +21,9 @@ extern TableSum *existing_copy_sums(Oid relid, uint32 bucket_count);
 /*
  * Apply: prepares a copy that has the right definition for the origin's rows.  Equal rows stay, and
  * others are set aside and deleted if may_overwrite.  Returns false, and changes nothing, if other
- * rows remain.  was_checked: the origin has asked this node before it marked the table.
+ * rows remain.  is_accepted: see REFERENCES_WERE_ACCEPTED.
  */
-extern bool existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bool was_checked);
+extern bool existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bool is_accepted);
 
 /* Has the current marking found this table's rows to be here already?  The second call begins one. */
 extern bool existing_copy_has_rows(uint64 table_id);
