@@ -15,7 +15,8 @@ IndependentCluster - three servers that share marked tables, and what each opera
 The cluster remembers an Inventory of each server, and one of the marked tables.  Only C<change_own>, C<change_shared>
 and C<expect_own> renew them, so the checks find every change that nobody has asked for.
 
-A client writes each of its ids to the marked table "ledger" and the local table "receipt", in one transaction.
+A client writes each of its ids to the marked table "ledger" and the local table "receipt", in one transaction.  Its
+server must have both rows or neither, whatever the client was told (P28).
 
 =cut
 
@@ -318,6 +319,15 @@ sub require_shared
 		$self->_missing($machine, 'ledger', $self->acknowledged));
 }
 
+sub _require_whole_transactions
+{
+	my ($self) = @_;
+	my ($lowest, $highest) = $self->{client}->id_range;
+	return _require_none('a transaction of the client has committed only one of its two rows',
+		$self->execute($self->{clients_server}, qq{SELECT id FROM ledger l FULL JOIN own.receipt r USING (id)
+			WHERE (l.id = r.id) IS NULL AND id BETWEEN $lowest AND $highest}, repeated => 1) || ());
+}
+
 sub problems
 {
 	my ($self) = @_;
@@ -331,7 +341,11 @@ sub check
 		grep { $_ ne "n1|t|\nn2|t|\nn3|t|" }
 		  map { $self->look($_, 'SELECT node_name, is_voter, trouble FROM quorum.nodes ORDER BY 1') } $self->machines;
 	});
-	$self->wait_for_write if $self->{client};
+	if ($self->{client})
+	{
+		$self->wait_for_write;
+		$self->_require_whole_transactions;
+	}
 	$self->require_shared($_) foreach $self->machines;
 	$self->work($self->machines);    # which first checks what each server has of its own
 	pass("each server has its own rows and objects, and the marked tables, $when");

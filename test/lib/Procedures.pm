@@ -30,6 +30,7 @@ use IPC::Run;
 use KnownFaults;
 use Lifecycle;
 use Machine;
+use MixedCommits;
 use OperatedCluster;
 use PostgreSQL::Test::Utils;
 use Service;
@@ -43,6 +44,7 @@ my %procedures = (
 	'restart' => { run => \&restart, lines => 2 },
 	'restart-all' => { run => \&restart_all },
 	'crash' => { run => \&crash, lines => 1 },
+	'interrupt-commits' => { run => \&interrupt_commits, needs_data => 1 },
 	'smart-shutdown' => { run => \&shut_down_smartly, lines => 1, needs_data => 1 },
 	'late-mount' => { run => \&mount_late },
 	'setting' => { run => \&change_setting, lines => 4, needs_data => 1 },
@@ -112,6 +114,17 @@ sub crash
 	$machine->kill9;
 	$cluster->wait_for_write;
 	return restart($cluster, $machine);
+}
+
+sub interrupt_commits
+{
+	my ($cluster, $machine) = @_;
+	return MixedCommits::interrupt($machine, q{SELECT quorum.keep_rows_local('local_half')}, sub {
+		OperatedCluster::await("$machine->{name} to lead", sub {
+			return if $cluster->leader == $machine;
+			return ($cluster->try_ctl($machine, [ 'switchover', $machine->name ]))[1];
+		});
+	});
 }
 
 # The leader admits no new client, while an idle connection of a pool would keep it running.

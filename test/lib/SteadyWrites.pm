@@ -43,10 +43,11 @@ sub start
 	my @nodes = @{ $options{nodes} };
 	my $conninfo = sprintf('host=%s port=%s dbname=%s user=shop target_session_attrs=read-write',
 		join(',', map { $_->host } @nodes), join(',', map { $_->port } @nodes), $options{database} // 'app');
+	$self->{first_id} = $number * $IDS_PER_CLIENT;
 	$self->{file} = "$PostgreSQL::Test::Utils::log_path/writes_${$}_$number.log";
 	$self->{process} = IPC::Run::start(
 		[ '/usr/bin/python3', "$ENV{TESTDIR}/test/programs/steady_writes.py",
-			$conninfo, $options{statement}, $options{pause} // 0.01, $number * $IDS_PER_CLIENT,
+			$conninfo, $options{statement}, $options{pause} // 0.01, $self->{first_id},
 			$options{reconnect} ? 'reconnect' : () ],
 		'<', '/dev/null', '>', $self->{file});
 	return $self;
@@ -79,6 +80,9 @@ sub acknowledged
 	}
 	return @{ $self->{acknowledged} };
 }
+
+# The lowest and the highest id that this client may use.
+sub id_range { my ($self) = @_; return ($self->{first_id}, $self->{first_id} + $IDS_PER_CLIENT - 1); }
 
 # Whether an attempt has failed since the last success.
 sub is_failing
