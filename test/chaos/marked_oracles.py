@@ -154,10 +154,9 @@ class MarkedOracles(Oracles):
         """A trigger notes each row of the ledger in a local table, on the node that has written it."""
         written = collections.Counter(row for node in self.cluster.nodes for row, in node.sql('TABLE site.written'))
         committed = {row for row, in self.cluster.nodes[0].sql('SELECT id FROM ledger')}
-        acknowledged = {row for row, outcome in self.ledger.outcomes.items() if row and outcome == 'acknowledged'}
+        needed = {row for row in committed if self.ledger.origins[row] not in self.cluster.replaced}
         for what, rows in (('a local trigger has fired on two nodes', {row for row in written if written[row] > 1}),
                            ('a local row has committed without the shared one', set(written) - committed),
-                           ('an acknowledged local row is missing',
-                            not self.cluster.replaced and acknowledged - set(written))):
+                           ('a shared row has committed without the local one', needed - set(written))):
             if rows:
                 self.journal.report('local', what, sorted(rows)[:20])

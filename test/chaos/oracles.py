@@ -102,8 +102,11 @@ _LOCKS_WITHOUT_TRANSACTION = """
     WHERE locktype IN ('relation', 'object', 'advisory')
       AND NOT EXISTS (SELECT FROM pg_locks WHERE pid = held.pid AND locktype = 'virtualxid')"""
 
+IN_DOUBT = "SELECT gid FROM pg_prepared_xacts WHERE gid ^@ 'pg_quorum.'"
+
 _EVIDENCE = [
     'TABLE quorum.status',
+    IN_DOUBT,
     'SELECT pid, backend_type, application_name, state, wait_event, pg_blocking_pids(pid), '
     '(now() - query_start)::text, left(query, 120) FROM pg_stat_activity',
     'SELECT pid, locktype, relation, objid, transactionid, virtualxid, mode, granted FROM pg_locks '
@@ -160,8 +163,9 @@ class Oracles:
 
     def judge(self):
         """No client runs and no fault is in force.  Returns whether the cluster can go on."""
-        steps = [self.check_recovery, self.check_nodes_are_equal, self.check_integrity, self.check_ledger,
-                 self.check_bystander, self.check_databases, self.check_local_objects, self.check_locks,
+        steps = [self.check_recovery, self.check_nothing_is_in_doubt, self.check_nodes_are_equal,
+                 self.check_integrity, self.check_ledger, self.check_bystander,
+                 self.check_databases, self.check_local_objects, self.check_locks,
                  self.check_derived_state, self.check_one_primary, self.check_no_problems]
         for step in steps:
             if not self.journal.is_fatal:
@@ -200,6 +204,11 @@ class Oracles:
             self.hang(f'the cluster does not recover: {errors()}', states)
         elif errors() and not wait_for(lambda: all_serve() and not errors(), 15):
             self.journal.report('stop', f'last_error stays on a node that serves: {errors()}', states)
+
+    def check_nothing_is_in_doubt(self):
+        for node in self.cluster.data_nodes:
+            if not wait_for(lambda: not node.sql(IN_DOUBT)):
+                self.hang('a transaction stays in doubt', (node.name, node.sql(IN_DOUBT)))
 
     def check_nodes_are_equal(self):
         found = {}

@@ -19,6 +19,7 @@ class Ledger:
 
     def __init__(self):
         self.outcomes = {}          # by row: 'acknowledged', 'unknown', or how it was refused
+        self.origins = {}           # by row: the server that was asked to commit it
         self.last_acknowledged = None
         self._history = []          # when each row was acknowledged
         self.numbers = set()        # what sequences gave to acknowledged transactions
@@ -31,7 +32,7 @@ class Ledger:
 
     def commit(self, row, session, action):
         """Runs the action that commits.  The row may be None."""
-        self.outcomes[row] = 'unknown'
+        self.outcomes[row], self.origins[row] = 'unknown', session.server
         try:
             action()
         except Failure as failure:
