@@ -2,6 +2,7 @@
 
 Each fault ends by itself: when its function returns, all servers run and all links work.
 """
+import contextlib
 import random
 import re
 import signal
@@ -10,8 +11,11 @@ import time
 from dataclasses import dataclass
 from typing import Callable
 
+import psycopg
+
 from cluster import PEER_ROLES
 from network import CAN_PARTITION
+from oracles import IN_DOUBT
 from servers import send_signal, wait_for
 from statements import KINDS, READS, STANDALONE, draw_values, fill
 from workload import Release
@@ -50,6 +54,14 @@ _ADD_BALLAST = """
 _BALLASTS_BEYOND_MEMORY = 10
 
 _SMALL_WRITE = "INSERT INTO ballast (id, v) VALUES (0, '') ON CONFLICT (id) DO UPDATE SET v = random()"
+
+_WRITE_BOTH_HALVES = """
+    DO $$BEGIN FOR i IN 1 .. 20 LOOP
+        WITH new AS (INSERT INTO shared_half VALUES (gen_random_uuid()) RETURNING id) INSERT INTO local_half TABLE new;
+        COMMIT;
+    END LOOP; END$$"""
+
+_LONE_HALVES = 'SELECT s.id, l.id FROM shared_half s FULL JOIN local_half l USING (id) WHERE (s.id = l.id) IS NULL'
 
 _LOCAL_READ = "SET quorum.read_consistency = 'local';"
 
@@ -412,6 +424,51 @@ def restart(nemesis, node):
     node.start()
 
 
+@fault(changes_members=True, fits=lambda layout: layout.setup == 'server')
+def interrupt_commits(nemesis, node):
+    """Stops the leader while it commits rows of a replicated and a local table together.
+
+    The tables exist only meanwhile, because quorumctl rebuilds no node that has local rows.  With marked tables,
+    the ordinary clients write such transactions.
+    """
+    cluster, has_ended = nemesis.cluster, threading.Event()
+
+    def run_on_leader(text):
+        return nemesis.insist(lambda: (leader := cluster.leader()) and leader.attempt(text) is not None)
+
+    def write(server):
+        while not has_ended.is_set():
+            with contextlib.suppress(psycopg.Error), server.connect(options='-c statement_timeout=20s') as connection:
+                while not has_ended.is_set():
+                    connection.execute(_WRITE_BOTH_HALVES)
+                    nemesis.journal.counts['mixed commits'] += 20
+            has_ended.wait(0.2)
+
+    def is_judged():
+        if node.attempt(IN_DOUBT) != [] or (rows := node.attempt(_LONE_HALVES)) is None:
+            return False
+        if rows:
+            nemesis.journal.report('local', 'a transaction has committed only one of its two rows', (node.name, rows))
+        return True
+
+    run_on_leader('DROP TABLE IF EXISTS shared_half, local_half; CREATE TABLE shared_half (id uuid PRIMARY KEY);'
+                  'CREATE TABLE local_half (id uuid PRIMARY KEY)')
+    run_on_leader("SELECT quorum.keep_rows_local('local_half')")
+    node = cluster.leader() or node
+    writers = [threading.Thread(name='mixed', target=write, args=(node,), daemon=True) for _ in range(4)]
+    for writer in writers:
+        writer.start()
+    nemesis.pause(0.5, 1, 2)
+    stop = nemesis.rng.choice([kill, kill, restart] + [power_cut] * cluster.layout.power_cuts)
+    stop(nemesis, node)
+    has_ended.set()
+    for writer in writers:
+        writer.join()
+    if not nemesis.insist(is_judged):
+        nemesis.episode.oracles.hang('a transaction stays in doubt', node.name)
+    run_on_leader('DROP TABLE IF EXISTS shared_half, local_half')
+
+
 @fault(changes_members=True, fits=lambda layout: layout.own_disks)
 def full_disk(nemesis, node):
     """After about 6 s a leader switches over.  PostgreSQL stops for good if its recovery finds no space."""
@@ -612,7 +669,7 @@ def two_phase_commit(nemesis, node):
         nemesis.pause(0.1, 1, 4)
 
     def has_ended():
-        prepared = node.attempt("SET quorum.read_consistency = 'local'; TABLE pg_prepared_xacts", 5, database)
+        prepared = node.attempt(f"{_LOCAL_READ} SELECT FROM pg_prepared_xacts WHERE gid = 'p'", 5, database)
         if prepared:
             node.attempt("COMMIT PREPARED 'p'", 5, database)
         return prepared == []

@@ -16,7 +16,7 @@ HARMLESS = {'cancel', 'terminate', 'peer-role', 'two-phase-commit', 'follower-le
             'sleep', 'reset-caches', 'cancel-client', 'end-client'}
 
 # Any other fault hits only the node for which it was drawn.
-_HIT_EVERY_NODE = {'power-cut', 'switchover', 'write-mode', 'suspend', 'miss-resumption'}
+_HIT_EVERY_NODE = {'power-cut', 'switchover', 'write-mode', 'suspend', 'miss-resumption', 'interrupt-commits'}
 
 # A server without pg_quorum would suffer from these too.  No other fault may disturb work on local tables.
 _HIT_THE_SERVER = {'crash', 'kill', 'miss-release', 'power-cut', 'restart', 'full-disk', 'rejoin-empty',
