@@ -52,6 +52,9 @@ extern void interleaving_check_definitions(void);
 extern void interleaving_at_commit(void);
 extern void interleaving_at_abort(void);
 
+/* A prepared transaction that was committed without its backend may have defined sequences. */
+extern void interleaving_after_orphan(void);
+
 /*
  * Other nodes used a joining node's share until its admission, and a physical copy even starts with
  * its source's share.  So until the node has applied the log up to its admission and adjusted all

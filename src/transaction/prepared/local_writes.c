@@ -19,7 +19,6 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "base/catalog/database_state.h"
 #include "base/catalog/instance.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
@@ -36,6 +35,7 @@
 /* The first local DDL that has not been rolled back. */
 static LocalTransactionId ddl_transaction = InvalidLocalTransactionId;
 static SubTransactionId ddl_subtransaction;
+static bool ddl_was_in_replicated_database;
 
 static bool is_in_statement = false;
 static bool changes_permanent_relation; /* that statement */
@@ -99,6 +99,7 @@ local_writes_utility(UtilityCall *call)
 	if (GetCurrentCommandId(false) == command)
 		return;
 	ddl_transaction = transaction;
+	ddl_was_in_replicated_database = database_is_replicated();
 	ddl_subtransaction = GetCurrentSubTransactionId();
 }
 
@@ -174,7 +175,7 @@ transaction_has_local_changes(void)
 	bool		wrote_definitions = false;
 
 	/* A database that begins to be replicated takes its definitions along. */
-	if (has_local_ddl() && !database_state_is_changing())
+	if (has_local_ddl() && (ddl_was_in_replicated_database || !database_is_replicated()))
 		return true;
 
 	/* With cluster slots, logical messages are part of the entry. */

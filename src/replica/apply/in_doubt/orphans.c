@@ -26,6 +26,7 @@
 #include "log/entries/notification.h"
 #include "log/entries/writeset.h"
 #include "log/markers/marked_commits.h"
+#include "log/sequences/interleaving.h"
 #include "replica/apply/chunk_reader.h"
 #include "replica/apply/in_doubt/orphans.h"
 #include "replica/apply/in_doubt/verdict_search.h"
@@ -57,6 +58,7 @@ finish(PreparedCommit *commit, bool is_committed)
 	prepared_commit_finish(commit, is_committed);
 	read_round_note_catalog_change(true);
 	CommitTransactionCommand();
+	interleaving_after_orphan();
 	ended_count++;
 }
 
