@@ -13,6 +13,7 @@ PatroniCluster - Patroni and etcd on loopback, in charge of the nodes of a Quoru
 =head1 DESCRIPTION
 
 The cluster is named C<shop>, and has Patroni's default timing, C<synchronous_mode> and C<use_pg_rewind>.
+A function before the names may return further C<parameters> and C<callbacks> for each node.
 etcd has one member, which no test kills.  test/run/check-patroni puts both programs into build/patroni.
 
 =cut
@@ -39,7 +40,7 @@ my %processes;    # by name: etcd, and the Patroni of each node
 sub new
 {
 	my ($class, $cluster, @names) = @_;
-	my $self = bless { cluster => $cluster }, $class;
+	my $self = bless { cluster => $cluster, options_of => ref $names[0] ? shift @names : sub { () } }, $class;
 
 	# Variables of these programs would override the addresses that are given here.
 	delete @ENV{ grep { /^(?:PATRONI(?:CTL)?|ETCD)_|_proxy$/i } keys %ENV };
@@ -96,6 +97,7 @@ sub configure
 {
 	my ($self, $node) = @_;
 	my $address = '127.0.0.1:' . $node->port;
+	my %options = $self->{options_of}->($node);
 	$node->{patroni_api} = free_address();
 	$node->{patroni_file} = $node->basedir . '/patroni.yml';
 	append_to_file($node->{patroni_file}, encode_json({
@@ -115,7 +117,9 @@ sub configure
 			authentication => {
 				superuser => { username => scalar(getpwuid($<)), password => 'superuser' },
 				replication => { username => 'replicator', password => 'replicator' } },
+			callbacks => $options{callbacks} // {},
 			parameters => {
+				%{ $options{parameters} // {} },
 				unix_socket_directories => $node->host,
 				logging_collector => 'on',
 				log_directory => dirname($node->logfile),
@@ -153,7 +157,7 @@ sub kill_machine
 sub wait_for
 {
 	my ($self, $what, $condition) = @_;
-	my %postmasters;
+	my %postmasters = map { $_->{_pid} ? ($_->{_pid} => 1) : () } $self->{cluster}->nodes;
 	QuorumCluster::wait_until($what, sub {
 		foreach my $node ($self->{cluster}->nodes)
 		{
