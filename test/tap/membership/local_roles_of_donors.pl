@@ -29,9 +29,12 @@ sub logins
 sub enter
 {
 	my ($node, $call, $peer_role) = @_;
+
+	# Only a peer may add an address with a role for which the password file has no line.
+	my $via = $n1->peer_conninfo(user => $peer_role ? 'quorum_link' : 'quorum_operator');
 	my $result = $node->query(
 		sprintf(q{%s('%s', '%s', via => '%s', as_voter => false)}, $call, $node->name,
-			$node->peer_conninfo(user => $peer_role // 'quorum_link'), $n1->peer_conninfo(user => 'quorum_operator')),
+			$node->peer_conninfo(user => $peer_role // 'quorum_link'), $via),
 		timeout => 120);
 	$result->{ok} or die $result->{stderr};
 	delete $node->{outside};
