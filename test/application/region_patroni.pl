@@ -4,7 +4,6 @@ use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin, "$FindBin::Bin/../lib";
-use Manual;
 use PatroniCluster;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -13,7 +12,7 @@ use Test::More;
 
 my ($n1, $n2) = Region::form(map { Region::server($_) } qw(n1 n2));
 my $directory = PostgreSQL::Test::Utils::tempdir;
-my $script = Manual->new('docs/MARKED-TABLES.md', 'region_patroni')->block(qr/replace_node/);
+my ($script) = slurp_file('docs/MARKED-TABLES.md') =~ m{^(#!/bin/sh\n.*?)^```}ms or die 'the manual has no callback';
 append_to_file("$directory/callback", $script =~ s{/etc/patroni}{$directory}r);
 append_to_file("$directory/replace_node.sql", Region::call('replace_node', 'n3', $n1, $n2));
 chmod(0700, "$directory/callback");
