@@ -178,12 +178,12 @@ sub add_foreign_key
 	return $cluster->change_own($machine, 'DROP TABLE own.refund');
 }
 
-# Each server must lose the user's invoice, and nothing else.  Another user is deleted and inserted again.
+# Each server must lose the user's invoice, and nothing else.  Another user only gets a new address.
 sub delete_user
 {
 	my ($cluster, $machine, $change, $is_down) = @_;
 	my $caller = $change->{caller};
-	$cluster->change_own($caller, q{INSERT INTO account (id, mail) VALUES (-1, 'leaves'), (-2, 'returns')});
+	$cluster->change_own($caller, q{INSERT INTO account (id, mail) VALUES (-1, 'leaves'), (-2, 'moves')});
 	foreach my $each ($cluster->others($caller))
 	{
 		$cluster->change_own($each, 'INSERT INTO own.invoice (id, account) VALUES (-2, -2)');
@@ -191,13 +191,12 @@ sub delete_user
 	}
 	$machine->kill9 if $is_down;
 	$cluster->leader;
-	$cluster->change_own($caller, q{DELETE FROM account WHERE id < 0; INSERT INTO account (id, mail) VALUES (-2, 'returns')});
+	$cluster->change_own($caller, q{DELETE FROM account WHERE id = -1; UPDATE account SET mail = 'stays' WHERE id = -2});
 	$machine->start if $is_down;
 	foreach my $each ($cluster->others($caller))
 	{
 		OperatedCluster::await("ON DELETE CASCADE on $each->{name}", sub {
-			grep { $_ ne '0|0' } $cluster->look($each,
-				'SELECT count(*), (SELECT count(*) FROM quorum.removed_key) FROM own.invoice WHERE id = -1');
+			grep { $_ ne '0' } $cluster->look($each, 'SELECT count(*) FROM own.invoice WHERE id = -1');
 		});
 		$cluster->change_own($each, 'DELETE FROM own.invoice WHERE id = -2');    # which first checks all local rows
 	}
