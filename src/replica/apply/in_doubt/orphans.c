@@ -75,8 +75,8 @@ commit_orphan(PreparedCommit *commit, bool has_position)
 {
 	uint64		index = commit->log_index;
 
-	/* Rule 2: neither apply nor a copy of the tables has passed the entry. */
-	Require(!has_position || index == 0 || index > turn_applied_index());
+	/* Rule 2.  A node that quorum.force_new_cluster() has left behind is told an index of another log. */
+	Require(!has_position || index == 0 || index > turn_applied_index() || shmem_node_is_out());
 	ereport(LOG,
 			(errmsg("committing transaction %u, which was in doubt", XidFromFullTransactionId(commit->xid)),
 			 index != 0 ? errdetail("Its entry has log index " UINT64_FORMAT ".", index) : 0));
