@@ -32,6 +32,7 @@ use IPC::Run;
 use Lifecycle;
 use Machine;
 use MarkedChange;
+use MixedCommits;
 use OperatedCluster;
 use PostgreSQL::Test::Utils;
 use Region;
@@ -56,6 +57,7 @@ my %procedures = (
 	'restore-all' => { run => \&restore_database, changes => $HARMLESS, goes_back => 1 },
 	'restore-rows' => { run => \&restore_marked_rows },
 	'crash' => { run => \&crash, changes => $ALL },
+	'interrupt-commits' => { run => \&interrupt_commits },
 	'repair' => { run => \&repair_table, changes => $HARMLESS },
 	'resync' => { run => \&resync, changes => $ALL, lines => 1 },
 	'heal' => { run => \&heal, changes => $ALL },
@@ -382,6 +384,12 @@ sub lose_home_directory
 	OperatedCluster::await('the password in the data directory', sub { grep { !-e } "$machine->{data}/pg_quorum/pgsql_tmp_passwords" });
 	unlink("$machine->{home}/.pgpass");
 	return crash($cluster, $machine, $change);
+}
+
+sub interrupt_commits
+{
+	my ($cluster, $machine) = @_;
+	return MixedCommits::interrupt($machine, q{SELECT quorum.replicate('shared_half')}, sub { $cluster->catch_up($machine) });
 }
 
 sub _damage_plan

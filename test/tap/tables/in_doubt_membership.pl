@@ -1,6 +1,7 @@
 # Tier: extra
-# Prepared transactions are settled before a copy joins, a backup starts a cluster, and a node rejoins, leaves or
-# continues alone (P28).  Where no cluster can be asked, quorum.problems shows them, and one call ends them.
+# Prepared transactions are settled before a copy joins, a standby replaces its primary, a backup starts a cluster,
+# and a node rejoins, leaves or continues alone (P28).  Where no cluster can be asked, quorum.problems shows them, and
+# one call ends them.
 use strict;
 use warnings;
 use FindBin;
@@ -52,6 +53,16 @@ $node->start;
 $node->sql(sprintf(q{CALL quorum.rejoin_cluster('%s', '%s', via => '%s')}, $node->name, $node->peer_conninfo,
 	$leader->peer_conninfo(user => 'quorum_operator')), timeout => 120);
 InDoubt::is_settled($node, 10, 'after a removal and a rejoin');
+
+my $standby;
+InDoubt::crash($node, $leader, 40, meanwhile => sub { $standby = copy_of($cluster, $node, 'standby', has_streaming => 1) });
+$node->{outside} = 1;
+$standby->start;
+$standby->promote;
+$standby->sql(sprintf(q{SELECT quorum.replace_node('%s', '%s', via => '%s', password => 'secret')}, $node->name,
+	$standby->peer_conninfo, $leader->peer_conninfo), timeout => 120);
+$node = $standby;
+InDoubt::is_settled($node, 40, 'on a promoted standby');
 
 InDoubt::crash($node, $leader, 20);
 $node->start;
