@@ -161,6 +161,7 @@ CREATE TABLE quorum.doubtful_table
 (
 	relation oid NOT NULL
 );
+ALTER TABLE quorum.doubtful_table REPLICA IDENTITY FULL;
 REVOKE ALL ON quorum.doubtful_table FROM PUBLIC;
 COMMENT ON TABLE quorum.doubtful_table IS
 	'internal: marked tables that may have lost keys which local rows reference; never write to it';
