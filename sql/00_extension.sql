@@ -1,6 +1,15 @@
 -- A new extension and one that was updated from the first release are the same, and what users had built on the older one goes on working.
 -- If a difference is listed, a change is missing in extension/install/ or in the newest update script.
 
+-- A starting apply worker updates an old extension by itself, so let it finish its start.
+DO $$
+BEGIN
+	WHILE NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'quorum apply' AND wait_event_type = 'Extension') LOOP
+		PERFORM pg_sleep(0.05), pg_stat_clear_snapshot();
+	END LOOP;
+END
+$$;
+
 -- All that belongs to the extension, as text without OIDs.  Catalog rows are taken whole, so that no attribute is forgotten.
 CREATE VIEW extension_objects AS
 	WITH RECURSIVE dependent (classid, objid) AS (
@@ -161,7 +170,7 @@ FROM unnest('{1.2, 1.3, 1.4}'::text[]) AS version,
 		REVOKE ALL ON ALL ROUTINES IN SCHEMA quorum FROM PUBLIC; REVOKE ALL ON ALL TABLES IN SCHEMA quorum FROM PUBLIC;', version) AS closed,
 	LATERAL (SELECT * FROM created_by(closed) WHERE property ~ 'acl$'
 			 EXCEPT SELECT * FROM created_by(closed || 'ALTER EXTENSION pg_quorum UPDATE')) AS changed
-WHERE object !~ '(node_counters|_1_[12]|token_samples)\(';	-- dropped in 1.6
+WHERE object !~ '(node_counters|_1_[12]|token_samples|resync)\(';	-- dropped or replaced in 1.6
 
 -- a_new_variant_of_a_function_has_the_privileges_of_the_old_one_and_default_privileges_stay
 BEGIN;
@@ -174,6 +183,15 @@ CREATE TABLE later ();
 SELECT has_function_privilege('public', 'quorum.node_status_1_5()', 'EXECUTE') AS public,
 	has_function_privilege('regress_app', 'quorum.node_status_1_5()', 'EXECUTE') AS app,
 	has_table_privilege('regress_app', 'later', 'SELECT') AS by_default;
+ROLLBACK;
+BEGIN;
+CREATE EXTENSION pg_quorum VERSION '1.5';
+REVOKE ALL ON FUNCTION quorum.resync, quorum.suspend_tables FROM quorum_admin;
+GRANT EXECUTE ON FUNCTION quorum.resync, quorum.suspend_tables TO regress_app;
+ALTER EXTENSION pg_quorum UPDATE;
+SELECT oid::regprocedure AS function, has_function_privilege('quorum_admin', oid, 'EXECUTE') AS admin,
+	has_function_privilege('regress_app', oid, 'EXECUTE') AS app
+FROM pg_proc WHERE proname IN ('resync', 'suspend_tables') ORDER BY proname;
 ROLLBACK;
 DROP ROLE regress_app;
 
