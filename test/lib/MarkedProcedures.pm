@@ -108,17 +108,30 @@ sub _wait_until_applied
 	});
 }
 
+# A server that returns after leaving or a recovery cannot know that the accounts which have changed are the same
+# ones.  Its operator does, and drops the foreign key meanwhile.  Returns whether that was needed.
+sub _vouch_for_accounts
+{
+	my ($cluster, $machine) = @_;
+	return 0 if $cluster->look($machine, qq{SELECT count(*) > 0 FROM quorum.problems WHERE node_name = '$machine->{name}'
+		AND problem = 'copy_differs' AND detail ~ 'own.invoice references .* would get other values'}) ne 't';
+	return $cluster->query($machine, q{SET LOCAL quorum.read_consistency = 'local'; SET LOCAL quorum.ddl = 'local';
+		ALTER TABLE own.invoice DROP CONSTRAINT invoice_account_fkey})->{ok};
+}
+
 # Runs a command that must succeed, at the latest after the operator has dropped what it reports as an obstacle.
 sub _attend
 {
 	my ($cluster, $machine, $change, @command) = @_;
 	my $may_fail = $change->is_in_conflict && $machine == $change->{neighbor};
 	my $output = '';
+	my $lacks_key = 0;
 	my $process = do { local %ENV = $machine->environment; IPC::Run::start(\@command, '<', '/dev/null', '>&', \$output) };
 	my $has_ended = eval {
 		OperatedCluster::await("the end of @command", sub {
 			return unless $process->pumpable;
 			$process->pump_nb;
+			$lacks_key ||= _vouch_for_accounts($cluster, $machine);
 			$change->make_way if _is_blocked($cluster, $machine, $change);
 			return $output . $cluster->look($machine, 'SELECT role, last_error FROM quorum.status');
 		});
@@ -129,6 +142,8 @@ sub _attend
 	my $status = $?;
 	print "### $machine->{name}: @command\n$output";
 	die $error unless $has_ended;
+	$cluster->execute($machine, 'ALTER TABLE own.invoice ADD FOREIGN KEY (account) REFERENCES account ON DELETE CASCADE')
+	  if $lacks_key;
 	return if $status == 0 || $may_fail && $status >> 8 == $DEGRADED;
 	die "@command fails:\n$output" unless $may_fail && $output =~ /trial\.|coupon|voucher/;
 	$change->make_way;

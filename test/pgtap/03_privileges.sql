@@ -33,7 +33,7 @@ SELECT set_eq($$SELECT pg_temp.readable_by('quorum_peer')$$, ARRAY['service_dump
 SELECT set_eq($$SELECT pg_temp.executable_by('quorum_admin')$$,
 	ARRAY['check_dump_access', 'dump_services', 'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_snapshot', 'node_token_memory', 'node_log_holds', 'node_problems', 'node_databases', 'node_slots', 'current_position', 'wait_for', 'last_commit_index', 'outcome', 'is_writer', 'is_ready', 'connection_string', 'notify', 'publication_tables', 'emit_message', 'xact_status', 'node_capture', 'keep_rows_local', 'replicate_rows', 'create_cluster', 'join_cluster', 'join_as_witness', 'request_membership', 'request_witness', 'replicate', 'unreplicate',
 		  'remove_node', 'leave_cluster', 'force_new_cluster', 'transfer_leadership', 'set_writes', 'request_removal', 'request_transfer', 'request_writes', 'alter_node', 'create_cluster_from_backup', 'request_address',
-		  'rejoin_cluster', 'release_server', 'hold_definition', 'table_past', 'replicate_tables', 'suspend_tables', 'resume_tables', 'node_identity',
+		  'rejoin_cluster', 'release_server', 'hold_definition', 'table_past', 'replicate_tables', 'suspend_tables', 'resume_tables', 'align_rules', 'node_identity',
 		  'promote_nodes', 'demote_node', 'request_voters', 'check_setting', 'commit_verdict', 'end_commit_in_doubt',
 		  'drop_slot', 'advance_slot', 'wal_free_bytes', 'hold_log', 'release_log', 'log_lineage', 'log_state',
 		  'last_conflicts', 'log_entries', 'node_progress', 'reset_stats', 'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'table_shape', 'table_definition', 'instance_id', 'skip_entry', 'resync', 'reserve_names', 'release_names',

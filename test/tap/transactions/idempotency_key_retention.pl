@@ -36,7 +36,8 @@ QuorumCluster::wait_until('the table of tokens', sub {
 QuorumCluster::wait_until('it to be looked after', sub { $leader->sql('SELECT count(*) FROM quorum.transaction_token WHERE token = 0') eq '1' });
 
 # ---- tokens_outlast_the_memory_of_certification
-$_->sql('CREATE ROLE somebody; GRANT ALL ON t TO somebody') foreach $cluster->nodes;
+$_->sql('CREATE ROLE somebody') foreach $cluster->nodes;
+$_->sql('GRANT ALL ON t TO somebody') foreach $cluster->nodes;
 $leader->sql(TokenLoad::transaction('first', 2, 'x'));
 my $first = outcome($leader, q{'first'});
 is(outcome($other, q{'given up'}), 'rejected|', 'one that was not used is given up');

@@ -62,9 +62,9 @@ sub late_commit
 	return $outcome;
 }
 
-# ---- in any mode two transactions under the same lock may both commit, on two nodes: the control of what follows
-is(late_commit('any'), '00000', 'any node writes: the late transaction commits');
-is($n1->sql('SELECT count(*) - count(DISTINCT no) FROM invoice'), 1, 'and both have the same number');
+# ---- in multi-primary mode the log certifies the lock
+is(late_commit('any'), '40001', 'any node writes: the late transaction is rejected');
+is($n1->sql('SELECT count(*), count(DISTINCT no) FROM invoice'), '1|1', 'and the other one has the number');
 $n1->sql('TRUNCATE invoice');
 
 # ---- the switch, from any node
