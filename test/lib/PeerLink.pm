@@ -46,7 +46,7 @@ sub crc32c
 sub frame
 {
 	my ($type, $rest) = @_;
-	my $bytes = pack('nCCN', 0x5150, 5, $type, 8 + length($rest) + 4) . $rest;
+	my $bytes = pack('nCCN', 0x5150, 7, $type, 8 + length($rest) + 4) . $rest;
 	return $bytes . pack('N', crc32c($bytes));
 }
 
