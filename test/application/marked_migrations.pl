@@ -109,6 +109,16 @@ sub compact_log
 	return;
 }
 
+# The migration has changed the product that a local sale references, which a resync cannot tell from a reused key.
+sub confirm_references
+{
+	my ($node) = @_;
+	my $problem = q{SELECT count(*) FROM quorum.problems WHERE problem = 'local_object_blocks' AND detail ~ 'billing_sale'};
+	QuorumCluster::wait_until('the resync to wait for the operator', sub { $node->sql($problem) }, 180);
+	$node->sql('SELECT quorum.resync(keep_references => true)', timeout => 120);
+	return;
+}
+
 sub assert_migrated
 {
 	my ($cluster, $round) = @_;
@@ -173,6 +183,7 @@ foreach my $round ('resync', 'log')
 
 	my $log_start = -s $n3->logfile;
 	$n3->start;
+	confirm_references($n3) if $round eq 'resync';
 	$cluster->wait_applied;
 	QuorumCluster::wait_until('n3 to be ready', sub { $n3->sql('SELECT quorum.is_ready()') eq 't' });
 	is(slurp_file($n3->logfile, $log_start) =~ /copying the replicated tables/ ? 'resync' : 'log', $round,

@@ -87,11 +87,14 @@ my %was = map { $_ => $first->sql($_) } $surface, q{SELECT * FROM quorum.outcome
 sub missing_names
 {
 	my ($node) = @_;
-	my %has = map { $_ => 1 } split(/\n/, $node->sql($surface));
+
+	# resync() and suspend_tables() have gained an optional last argument, so their old calls still work.
+	my $added = qr/(?:, keep_references boolean DEFAULT false|relations regclass\[\] DEFAULT NULL::regclass\[\])(?=\))/;
+	my %has = map { (s/$added//r => 1) } split(/\n/, $node->sql($surface));
 
 	# What 1.6 has renamed or removed; the changelog lists it.
 	my $changed = qr/^quorum\.(foreign_key_actions|defer_read_barrier|independent)\ |keep_rows|discard
-	  |^(node_counters|token_samples)\(|^node_\w+_1_[12]\(/x;
+	  |^(node_counters|token_samples)\(|^node_\w+_1_[12]\(|^removed_key\./x;
 	return join("\n", grep { !$has{$_} && !/$changed/ } split(/\n/, $was{$surface}));
 }
 
