@@ -15,6 +15,7 @@
 #include "catalog/pg_largeobject_metadata.h"
 #include "catalog/pg_statistic.h"
 #include "catalog/pg_statistic_ext_data.h"
+#include "commands/extension.h"
 #include "storage/proc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -129,6 +130,14 @@ local_writes_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId p
 
 /* ---- rows ---- */
 
+/* Its rows may be lost: if apply performs the entry, the swap is refused (schema/extensions/repack.c). */
+static bool
+is_log_of_repack(Oid relid)
+{
+	return get_rel_namespace(relid) == get_namespace_oid("repack", true) &&
+		OidIsValid(get_extension_oid("pg_repack", true));
+}
+
 /* In a replicated database, materialized views and large objects are replicated. */
 static bool
 holds_local_rows(Oid relid)
@@ -142,7 +151,7 @@ holds_local_rows(Oid relid)
 	kind = get_rel_relkind(relid);
 	return (kind == RELKIND_RELATION || (kind == RELKIND_MATVIEW && !database_is_replicated())) &&
 		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
-		get_rel_namespace(relid) != get_namespace_oid("quorum", true);
+		get_rel_namespace(relid) != get_namespace_oid("quorum", true) && !is_log_of_repack(relid);
 }
 
 static bool
