@@ -132,7 +132,7 @@ table_functions_require(Oid relid, const List *wanted)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("function %s, which table %s calls, is not the same on all nodes",
 							function->signature, qualified_name_of(relid)),
-					 errdetail("Its source or attributes differ, or the table's owner may not execute it everywhere."),
+					 errdetail("Its source or attributes differ, or the owner or privileges of a SECURITY DEFINER function."),
 					 errhint("Run CREATE OR REPLACE FUNCTION on the node where it is wrong, with quorum.ddl set to "
 							 "\"local\" if apply has stopped there.")));
 	}

@@ -27,7 +27,8 @@
  *
  * The server prints other casts and parentheses once it has parsed its own output, so those of an SQL-standard
  * body are left out.  A trigger's function is never checked for EXECUTE when it fires.  So it is part of the
- * hash whether the table's owner could have attached a SECURITY DEFINER function to the table.
+ * hash whether the table's owner could have attached a SECURITY DEFINER function to the table.  The owner of such
+ * a function counts too, and whether everybody may call it.
  */
 #define TABLE_FUNCTIONS \
 	"WITH RECURSIVE used (class, id) AS (SELECT 'pg_class'::regclass::oid, $1::oid" \
@@ -40,6 +41,8 @@
 	"  UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE class = 'pg_type'::regclass AND contypid = id) AS next)" \
 	" SELECT f.oid, f.oid::regprocedure::text AS signature, encode(sha256(convert_to(concat_ws(' '," \
 	"  prosecdef, proisstrict, provolatile, proconfig, prosrc," \
+	"  (SELECT (CASE WHEN rolsuper THEN '' ELSE rolname END, has_function_privilege('public', f.oid, 'EXECUTE'))" \
+	"   FROM pg_roles WHERE oid = proowner AND prosecdef)," \
 	"  regexp_replace(pg_get_function_sqlbody(f.oid), '::[[:alnum:]_]+( varying)?([[][]])?|[()[:space:]]', '', 'g')," \
 	"  prosecdef AND prorettype = 'trigger'::regtype AND has_function_privilege(" \
 	"   (SELECT relowner FROM pg_class WHERE oid = $1::oid), f.oid, 'EXECUTE')), 'UTF8')), 'hex') AS hash," \

@@ -84,6 +84,28 @@ $follower->sql('CREATE TABLE counted (id serial PRIMARY KEY)');
 $leader->sql(q{CREATE TABLE counted (id int PRIMARY KEY); SELECT quorum.replicate_tables('{counted}', overwrite => true)});
 $cluster->all_show(q{SELECT pg_get_serial_sequence('counted', 'id')}, '', "a copy's own sequence does not belong to the marked table");
 
+# ---- a REVOKE holds on all nodes, or is refused
+$_->sql('CREATE ROLE deploy; CREATE ROLE guest') foreach $cluster->nodes;
+$leader->sql('GRANT SELECT ON counted TO deploy, guest; ALTER TABLE counted OWNER TO heir; GRANT heir TO deploy');
+$leader->refuses('by a role that owns the table on one node only', 'SET ROLE deploy; REVOKE SELECT ON counted FROM guest',
+	'42501', qr/must be owner of replicated relation counted/);
+$leader->sql('ALTER ROLE deploy SUPERUSER; SET ROLE deploy; REVOKE SELECT ON counted FROM guest');
+$cluster->all_show(q{SELECT has_table_privilege('guest', 'counted', 'SELECT')}, 'f', "a superuser's takes effect everywhere");
+
+$leader->sql(q{CREATE FUNCTION admits() RETURNS bool STABLE LANGUAGE sql AS 'SELECT true';
+	CREATE POLICY admitted ON counted USING (admits()); ALTER FUNCTION admits SECURITY DEFINER});
+$leader->refuses("on one node: $_", "REVOKE ALL ON $_ FROM PUBLIC", '0A000', qr/SECURITY DEFINER function of/)
+  foreach 'FUNCTION admits', 'ALL ROUTINES IN SCHEMA public';
+$leader->sql("$local REVOKE ALL ON FUNCTION admits FROM PUBLIC");
+is($leader->sql(q{SELECT count(*) FROM quorum.verify_schema() WHERE outcome = 'differs'}), 1, 'a node that lacks it differs');
+$follower->sql("$local REVOKE ALL ON FUNCTION admits FROM PUBLIC");
+
+$leader->sql('CREATE TABLE tally (id int REFERENCES counted); ALTER TABLE counted DISABLE TRIGGER ALL');
+$follower->sql('ALTER TABLE counted ENABLE TRIGGER ALL');
+$cluster->wait_applied;
+is($leader->sql(q{SELECT DISTINCT tgenabled FROM pg_trigger WHERE tgconstrrelid = 'tally'::regclass}), 'O',
+	"ENABLE TRIGGER ALL on another node enables a local foreign key's triggers again");
+
 # ---- rules that differ
 my $reported = q{SELECT coalesce(max(detail), 'nothing') FROM quorum.problems WHERE problem IN ('access_differs', 'definitions_differ')};
 $follower->sql($_) foreach q{ALTER SYSTEM SET quorum.check_interval = '1s'}, 'SELECT pg_reload_conf()';
