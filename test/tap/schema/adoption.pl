@@ -158,6 +158,7 @@ $n1->sql(q{SELECT quorum.replicate('u')});
 $cluster->join_node($cluster->add_instance('second', conf => $conf), $n1);
 is($cluster->node('second')->sql('TABLE u'), 1, 'a new node begins with a copy also if the database is no longer replicated');
 
+$n1->sql(q{SELECT quorum.unreplicate('u')});
 $n1->sql('SET allow_system_table_mods = on; UPDATE quorum.adoption SET after_index = 0; DELETE FROM quorum.table_ddl');
 like(try_join($cluster->add_instance('third', conf => $conf), $n1)->{stderr}, qr/data is from before the cluster adopted/,
 	'a node that reaches the entry all the same stops there');
