@@ -201,8 +201,8 @@ copy_rows(Oid relid, const char *columns)
 	ereport(WARNING,
 			(errmsg("the rows of local table %s were saved in %s because another node replicates that table",
 					name, copy_name),
-			 errdetail("The table gets the cluster's rows, and keeps its own indexes, triggers, policies and "
-					   "privileges. The saved rows are dropped if the cluster has all of them.")));
+			 errdetail("The table gets the cluster's rows and rules. "
+					   "The saved rows are dropped if the cluster has all of them.")));
 }
 
 /* A table that cannot be read is replaced all the same, since that is how a damaged copy is repaired. */
