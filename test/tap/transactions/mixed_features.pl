@@ -28,11 +28,13 @@ my $BOTH = 'INSERT INTO shared VALUES (#); INSERT INTO own VALUES (#)';
 sub with_id { my ($sql) = @_; return $sql =~ s/#/$id/gr; }
 sub parts { return $other->sql("SELECT count(*) FROM shared WHERE id = $id") . $node->sql("SELECT count(*) FROM own WHERE id = $id"); }
 
-# Only a prepared transaction is the guard of its position row, which makes "place" large.
+# Only a prepared transaction is the guard of a position row, which has its ID above the place.
+my $newest_guard = 0;
 sub was_prepared
 {
-	my $xid = $node->sql("SELECT xmin FROM shared WHERE id = $id");
-	return $node->sql("SELECT place >= 64 FROM quorum.position_ring WHERE xmin::text::bigint >= $xid ORDER BY log_index LIMIT 1");
+	my $before = $newest_guard;
+	$newest_guard = $node->sql('SELECT max(place / 64) FROM quorum.position_ring');
+	return $newest_guard > $before ? 't' : 'f';
 }
 
 # Runs the statements in a new session; its last one must show true.
@@ -40,6 +42,7 @@ sub works
 {
 	my ($name, $sql, $prepared) = @_;
 	$id++;
+	was_prepared();
 	my $session = WaitingSession->new($node);
 	my $output = $session->run(with_id($sql));
 	is(join(' ', (split /\n/, $output)[-1], parts(), was_prepared(), $session->error =~ /(ERROR.*|WARNING.*)/),
