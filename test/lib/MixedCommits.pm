@@ -69,7 +69,7 @@ sub interrupt
 	is($machine->sql('SELECT s.id, l.id FROM shared_half s FULL JOIN local_half l USING (id) WHERE (s.id = l.id) IS NULL'),
 		'', "after a shutdown and a crash, $machine->{name} has both halves of each transaction or neither");
 	$machine->sql('DROP TABLE local_half');
-	return $machine->sql('DROP TABLE shared_half CASCADE');
+	return $machine->sql('TRUNCATE shared_half; DROP TABLE shared_half CASCADE');
 }
 
 1;
