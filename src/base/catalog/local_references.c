@@ -125,14 +125,16 @@ append_comparison(StringInfo query, const ForeignKey *key, int i, const char *va
 }
 
 char *
-join_with_referenced_rows(const ForeignKey *key)
+query_for_referenced_rows(const ForeignKey *key, const char *targets)
 {
 	StringInfoData query;
 
 	initStringInfo(&query);
-	appendStringInfo(&query, "FROM %s f, %s p WHERE true", table_in_query(key->referencing), table_in_query(key->referenced));
+	appendStringInfo(&query, "SELECT %s FROM %s p WHERE EXISTS (%s", targets, table_in_query(key->referenced),
+					 query_for_references(key, "1"));
 	for (int i = 0; i < key->count; i++)
 		append_comparison(&query, key, i, psprintf("p.%s", column_name(key->referenced, key->to[i])));
+	appendStringInfoChar(&query, ')');
 	return query.data;
 }
 
@@ -244,9 +246,8 @@ had_orphans(Relation table, const ForeignKey *key, const Datum *values)
 	return result;
 }
 
-/* The values are for the server log alone: the writer may lack the privilege to read the local table. */
-static void
-report_reused_key(Relation table, const ForeignKey *key, const Datum *values)
+char *
+foreign_key_print(const ForeignKey *key, const Datum *values)
 {
 	StringInfoData shown;
 
@@ -259,12 +260,20 @@ report_reused_key(Relation table, const ForeignKey *key, const Datum *values)
 		getTypeOutputInfo(get_atttype(key->referenced, key->to[i]), &output, &is_varlena);
 		appendStringInfo(&shown, "%s%s", i > 0 ? ", " : "", OidOutputFunctionCall(output, values[i]));
 	}
+	return shown.data;
+}
+
+/* The values are for the server log alone: the writer may lack the privilege to read the local table. */
+static void
+report_reused_key(Relation table, const ForeignKey *key, const Datum *values)
+{
 	ereport(ERROR,
 			(errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errname(ERRNAME_KEY_REUSED),
 			 errmsg("orphaned rows of local table \"%s\" would pass to a new row of table \"%s\"",
 					get_rel_name(key->referencing), RelationGetRelationName(table)),
 			 errdetail("The row that they referenced was deleted or changed while their server was absent."),
-			 errdetail_log("Their value of foreign key \"%s\" is (%s).", NameStr(key->name), shown.data),
+			 errdetail_log("Their value of foreign key \"%s\" is (%s).", NameStr(key->name),
+						   foreign_key_print(key, values)),
 			 errhint("Delete or correct those rows. To give them back to their owner instead, insert that "
 					 "row with session_replication_role = replica.")));
 }

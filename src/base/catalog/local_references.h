@@ -28,14 +28,17 @@ typedef struct ForeignKey
 
 extern ForeignKey *foreign_key_read(Oid constraint);
 
+/* The values of the referenced columns, separated by commas. */
+extern char *foreign_key_print(const ForeignKey *key, const Datum *values);
+
 /* The enabled local keys (ForeignKey *) that reference a marked table. */
 extern List *local_keys_of(Relation table);
 
 /* For people, and so as short as possible. */
 extern char *query_for_orphans(const ForeignKey *key);
 
-/* FROM and WHERE for the local rows, as f, with the rows that they reference, as p. */
-extern char *join_with_referenced_rows(const ForeignKey *key);
+/* The targets may use the referenced table as p. */
+extern char *query_for_referenced_rows(const ForeignKey *key, const char *targets);
 
 /* Raises 23503 if any local row references the table. */
 extern void refuse_referenced_truncation(Relation table);

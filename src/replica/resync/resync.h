@@ -35,6 +35,9 @@ extern void resync_after_error(int sqlerrcode, const char *text);
 extern bool resync_catch_up(void);
 extern void resync_after_catch_up_error(int sqlerrcode, const char *text);
 
+/* Has the operator said that local rows may keep referencing rows that the running attempt changes? */
+extern bool resync_keeps_references(void);
+
 /* For a node that lacks the log: true if it must not copy unasked.  quorum.status then says why. */
 extern bool resync_waits_for_request(void);
 

@@ -4,10 +4,11 @@
  *
  * The old rows and the new ones are never at hand together, so the old ones are kept as hashes.
  *
- * Locks: ACCESS SHARE on the referencing tables.
+ * Locks: ACCESS SHARE on the referencing tables; see also REFERENCES_ARE_OLDER.
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/sysattr.h"
 #include "access/table.h"
@@ -23,11 +24,11 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
-#include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "base/catalog/local_references.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
@@ -45,7 +46,9 @@
 /* In place of a column's hash: the row is the same on all nodes, whatever values an upgrade has given it. */
 #define SAME_ROW PG_UINT64_MAX
 
-/* The hashes of one row: of the referenced key, of the whole row, and of each of `columns`. */
+#define SHOWN_KEYS 20
+
+/* The hashes of one row: of the referenced key, of the whole row, and of each of `columns` or `identities`. */
 enum
 {
 	OF_KEY, OF_ROW, OF_COLUMNS
@@ -65,9 +68,11 @@ typedef struct References
 	Oid			relid;
 	Oid			referencing;	/* InvalidOid if that table is on another node */
 	char	   *referencing_name;
+	NameData	key_name;		/* DDL that the node has missed may give the key another OID */
 	List	   *key;
 	List	   *columns;
 	List	   *unique;			/* the columns of all unique keys */
+	List	   *identities;		/* only of an older copy: lists of columns, any of which identifies a row */
 	uint64		count;
 	uint64	   *hashes;
 	Strictness	strictness;
@@ -83,7 +88,7 @@ static LocalTransactionId remembered_in = InvalidLocalTransactionId;
 static Size
 width_of(const References *references)
 {
-	return OF_COLUMNS + list_length(references->columns);
+	return OF_COLUMNS + list_length(references->columns) + list_length(references->identities);
 }
 
 static void
@@ -159,48 +164,62 @@ columns_of(Relation table, bool only_unique)
 	return columns;
 }
 
+/* The whole row, and each unique key that has no nulls and shares no column with the referenced one. */
+static List *
+identities_of(Relation table, const List *key)
+{
+	List	   *identities = list_make1(columns_of(table, false));
+	ListCell   *cell;
+
+	foreach(cell, RelationGetIndexList(table))
+	{
+		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
+		bool		identifies = index->rd_index->indisunique && index->rd_index->indisvalid &&
+			RelationGetIndexPredicate(index) == NIL;
+		List	   *columns = NIL;
+
+		for (int i = 0; identifies && i < index->rd_index->indnkeyatts; i++)
+		{
+			AttrNumber	column = index->rd_index->indkey.values[i];
+
+			identifies = column > 0 && TupleDescAttr(RelationGetDescr(table), column - 1)->attnotnull &&
+				!list_member_int(key, column);
+			columns = lappend_int(columns, column);
+		}
+		index_close(index, AccessShareLock);
+		if (identifies)
+			identities = lappend(identities, columns);
+	}
+	return identities;
+}
+
 /* ---- the old rows ---- */
 
-/*
- * Returns a query for the referenced rows' TIDs, with the key's own operators, and for whether each was shared
- * until a suspension.  Sets references->key.
- */
-static char *
-query_for(References *references, Relation table, HeapTuple constraint)
+/* The TIDs of the rows that the key references, and whether each was shared until a suspension. */
+static SqlResult
+find_rows(const ForeignKey *key)
 {
-	AttrNumber	from[INDEX_MAX_KEYS];
-	AttrNumber	to[INDEX_MAX_KEYS];
-	Oid			operators[INDEX_MAX_KEYS];
-	int			count;
-	StringInfoData query;
+	char	   *targets = psprintf("ctid, %s", suspended_table_had_row(key->referenced, "p"));
 
-	DeconstructFkConstraintRow(constraint, &count, from, to, operators, NULL, NULL, NULL, NULL);
-	initStringInfo(&query);
-	appendStringInfo(&query, "SELECT ctid, %s FROM ONLY %s AS p WHERE EXISTS (SELECT FROM %s %s AS f",
-					 suspended_table_had_row(references->relid, "p"), qualified_name_of(references->relid),
-					 get_rel_relkind(references->referencing) == RELKIND_RELATION ? "ONLY" : "",
-					 references->referencing_name);
-	for (int i = 0; i < count; i++)
-	{
-		Form_pg_attribute column = TupleDescAttr(RelationGetDescr(table), to[i] - 1);
-		char	   *left = psprintf("p.%s", quote_identifier(NameStr(column->attname)));
-		char	   *right = psprintf("f.%s", quote_identifier(get_attname(references->referencing, from[i], false)));
-
-		if (OidIsValid(column->attcollation))
-			left = psprintf("(%s COLLATE %s)", left, generate_collation_name(column->attcollation));
-		appendStringInfoString(&query, i == 0 ? " WHERE " : " AND ");
-		generate_operator_clause(&query, left, column->atttypid, operators[i],
-								 right, get_atttype(references->referencing, from[i]));
-		references->key = lappend_int(references->key, to[i]);
-	}
-	appendStringInfoChar(&query, ')');
-	return query.data;
+	return sql_execute(query_for_referenced_rows(key, targets), (SqlOptions) {.flags = SQL_LATEST_SNAPSHOT});
 }
 
 static void
-hash_old_rows(References *references, Relation table, const char *query)
+fetch_row(Relation table, const SqlResult *tids, uint64 row, TupleTableSlot *slot)
 {
-	SqlResult	tids = sql_execute(query, (SqlOptions) {.flags = SQL_LATEST_SNAPSHOT});
+	Datum		tid = DirectFunctionCall1(tidin, CStringGetDatum(sql_text(tids, row, 0)));
+
+	/* The table cannot have changed since the query, so this needs no snapshot. */
+	Assert(CheckRelationLockedByMe(table, ShareLock, true));
+	CHECK_FOR_INTERRUPTS();
+	if (!table_tuple_fetch_row_version(table, (ItemPointer) DatumGetPointer(tid), SnapshotAny, slot))
+		elog(ERROR, "a row of locked table \"%s\" has disappeared", RelationGetRelationName(table));
+}
+
+static void
+hash_old_rows(References *references, Relation table, const ForeignKey *key)
+{
+	SqlResult	tids = find_rows(key);
 	TupleTableSlot *slot = table_slot_create(table, NULL);
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "referenced row", ALLOCSET_DEFAULT_SIZES);
 
@@ -209,13 +228,10 @@ hash_old_rows(References *references, Relation table, const char *query)
 	for (uint64 row = 0; row < tids.row_count; row++)
 	{
 		MemoryContext old_context = MemoryContextSwitchTo(scratch);
-		Datum		tid = DirectFunctionCall1(tidin, CStringGetDatum(sql_text(&tids, row, 0)));
 		uint64	   *hashes = references->hashes + row * width_of(references);
 		StringInfoData bytes;
 
-		CHECK_FOR_INTERRUPTS();
-		if (!table_tuple_fetch_row_version(table, (ItemPointer) DatumGetPointer(tid), SnapshotAny, slot))
-			elog(ERROR, "a row of locked table \"%s\" has disappeared", RelationGetRelationName(table));
+		fetch_row(table, &tids, row, slot);
 		initStringInfo(&bytes);
 		writeset_put_row(&bytes, table, slot);
 		hashes[OF_KEY] = hash_key(slot, references->key);
@@ -223,6 +239,8 @@ hash_old_rows(References *references, Relation table, const char *query)
 		for (int i = 0; i < list_length(references->columns); i++)
 			hashes[OF_COLUMNS + i] = sql_text(&tids, row, 1)[0] == 't' ? SAME_ROW :
 				hash_column(slot, list_nth_int(references->columns, i));
+		for (int i = 0; i < list_length(references->identities); i++)
+			hashes[OF_COLUMNS + i] = hash_key(slot, list_nth(references->identities, i));
 		MemoryContextSwitchTo(old_context);
 		MemoryContextReset(scratch);
 	}
@@ -243,34 +261,60 @@ is_former_copy(Oid relid)
 	return relation_is_suspended(relid) || OidIsValid(get_trigger_oid(relid, COPY_TRIGGER_NAME, true));
 }
 
+/* The keys (ForeignKey *) of local tables, also those whose triggers are disabled. */
+static List *
+keys_to(Oid relid)
+{
+	List	   *keys = NIL;
+	ListCell   *cell;
+
+	foreach(cell, catalog_scan_by_oid(ConstraintRelationId, InvalidOid, NULL, Anum_pg_constraint_confrelid, relid))
+	{
+		Form_pg_constraint key = (Form_pg_constraint) GETSTRUCT((HeapTuple) lfirst(cell));
+
+		if (!OidIsValid(key->conparentid) && key->conrelid != relid && is_local(key->conrelid))
+			keys = lappend(keys, foreign_key_read(key->oid));
+	}
+	return keys;
+}
+
 static List *
 find_references(Oid relid, const List *ignored, int flags)
 {
 	bool		with_all_columns = (flags & REFERENCES_WILL_BE_ALTERED) != 0;
 	bool		is_strict = (flags & REFERENCES_WERE_ACCEPTED) == 0 && !is_former_copy(relid);
-	Relation	table = table_open(relid, NoLock);
+	bool		is_older = (flags & REFERENCES_ARE_OLDER) != 0;
+	Relation	table;
 	List	   *found = NIL;
 	InternalIdentity saved;
 	ListCell   *cell;
 
-	/* The rows are found by a query, and then read by TID without a snapshot. */
-	Assert(CheckRelationLockedByMe(table, ShareLock, true));
+	if (is_older && keys_to(relid) == NIL)
+		return NIL;
+	table = table_open(relid, is_older ? AccessExclusiveLock : NoLock);
 	internal_identity_assume(&saved);	/* for all rows, and the same text on all nodes */
-	foreach(cell, catalog_scan_by_oid(ConstraintRelationId, InvalidOid, NULL, Anum_pg_constraint_confrelid, relid))
+	foreach(cell, keys_to(relid))
 	{
-		Form_pg_constraint key = (Form_pg_constraint) GETSTRUCT((HeapTuple) lfirst(cell));
+		const ForeignKey *key = lfirst(cell);
 		References *references;
 
-		if (OidIsValid(key->conparentid) || key->conrelid == relid || !is_local(key->conrelid) ||
-			list_member_oid(ignored, key->conrelid))
+		if (list_member_oid(ignored, key->referencing))
 			continue;
-		LockRelationOid(key->conrelid, AccessShareLock);
+		LockRelationOid(key->referencing, AccessShareLock);
 		references = palloc(sizeof(References));
-		*references = (References) {relid, key->conrelid, qualified_name_of(key->conrelid),
-		.columns = columns_of(table, !with_all_columns), .unique = columns_of(table, true),
+		*references = (References) {relid, key->referencing, qualified_name_of(key->referencing), key->name,
+			.unique = columns_of(table, true),
 		.strictness = is_strict ? ANY_CHANGE : ONLY_UNIQUE_KEYS, .has_all_columns = with_all_columns};
-		hash_old_rows(references, table, query_for(references, table, lfirst(cell)));
-		if (references->count > 0)
+		for (int i = 0; i < key->count; i++)
+			references->key = lappend_int(references->key, key->to[i]);
+		if (is_older)
+			references->identities = identities_of(table, references->key);
+		else
+			references->columns = columns_of(table, !with_all_columns);
+		hash_old_rows(references, table, key);
+
+		/* An orphan references no row now, and must not get one. */
+		if (references->count > 0 || is_older)
 			found = lappend(found, references);
 	}
 	internal_identity_restore(&saved);
@@ -297,13 +341,21 @@ compare_keys(const void *left, const void *right)
 	return (one > other) - (one < other);
 }
 
+/* The hashes must be sorted.  Returns NULL if no row with that key was referenced. */
+static const uint64 *
+old_hashes_of(const References *old, TupleTableSlot *slot)
+{
+	uint64		key = hash_key(slot, old->key);
+
+	return bsearch(&key, old->hashes, old->count, width_of(old) * sizeof(uint64), compare_keys);
+}
+
 static bool
 compare_row(void *context, const TableRow *row)
 {
 	Comparison *comparison = context;
 	const References *old = comparison->old;
-	uint64		key = hash_key(row->slot, old->key);
-	const uint64 *hashes = bsearch(&key, old->hashes, old->count, width_of(old) * sizeof(uint64), compare_keys);
+	const uint64 *hashes = old_hashes_of(old, row->slot);
 	bool		is_other = false;
 	bool		is_equal = old->has_all_columns && old->strictness != ONLY_UNIQUE_KEYS;
 
@@ -364,6 +416,82 @@ compare_with_table(References *old, ReferenceChanges *changes)
 	if (comparison.reassigned == 0 && old->strictness == ANY_CHANGE_OR_DELETION)
 		add_sentence(&changes->reassigned, old, old->count - comparison.unchanged, "would get other values, or be deleted");
 	add_sentence(&changes->changed, old, old->count - comparison.unchanged, "the cluster's rows change or delete");
+}
+
+/* ---- the new rows of an older copy ---- */
+
+static bool
+is_same_row(const References *old, TupleTableSlot *slot)
+{
+	const uint64 *hashes = old_hashes_of(old, slot);
+
+	for (int i = 0; hashes != NULL && i < list_length(old->identities); i++)
+		if (hashes[OF_COLUMNS + i] == hash_key(slot, list_nth(old->identities, i)))
+			return true;
+	return false;
+}
+
+/* Looks at the rows that are referenced now, so it also finds the new owner of an orphan. */
+static void
+refuse_reused_keys(References *old, const ForeignKey *key)
+{
+	Relation	table = table_open(old->relid, NoLock);
+	TupleTableSlot *slot = table_slot_create(table, NULL);
+	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "referenced row", ALLOCSET_DEFAULT_SIZES);
+	uint64		count = 0;
+	StringInfoData shown;
+	InternalIdentity saved;
+	SqlResult	tids;
+
+	initStringInfo(&shown);
+	qsort(old->hashes, old->count, width_of(old) * sizeof(uint64), compare_keys);
+	internal_identity_assume(&saved);
+	tids = find_rows(key);
+	for (uint64 row = 0; row < tids.row_count; row++)
+	{
+		MemoryContext old_context = MemoryContextSwitchTo(scratch);
+
+		fetch_row(table, &tids, row, slot);
+		if (!is_same_row(old, slot) && count++ < SHOWN_KEYS)
+		{
+			Datum		values[INDEX_MAX_KEYS];
+			bool		is_null;
+
+			for (int i = 0; i < key->count; i++)
+				values[i] = slot_getattr(slot, key->to[i], &is_null);
+			appendStringInfo(&shown, "%s(%s)", count > 1 ? ", " : "", foreign_key_print(key, values));
+		}
+		MemoryContextSwitchTo(old_context);
+		MemoryContextReset(scratch);
+	}
+	sql_result_free(&tids);
+	internal_identity_restore(&saved);
+	ExecDropSingleTupleTableSlot(slot);
+	MemoryContextDelete(scratch);
+	table_close(table, NoLock);
+	if (count > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errname(ERRNAME_KEY_REUSED),
+				 errmsg("local table %s references rows of %s that may have been deleted and replaced",
+						qualified_name_of(key->referencing), qualified_name_of(key->referenced)),
+				 errdetail_log("Values of foreign key \"%s\" whose rows have changed: " UINT64_FORMAT ", among them %s.",
+							   NameStr(key->name), count, shown.data),
+				 errhint("The server log names the keys. Delete the local rows whose owners are gone, and then "
+						 "call quorum.resync(keep_references => true).")));
+}
+
+static void
+compare_with_newer_table(References *old)
+{
+	ListCell   *cell;
+
+	foreach(cell, keys_to(old->relid))
+	{
+		const ForeignKey *key = lfirst(cell);
+
+		if (key->referencing == old->referencing && strcmp(NameStr(key->name), NameStr(old->key_name)) == 0)
+			refuse_reused_keys(old, key);
+	}
 }
 
 /* ---- between nodes ---- */
@@ -475,7 +603,7 @@ referenced_rows_remember(Oid relid, int flags)
 }
 
 char *
-referenced_rows_check(Oid relid)
+referenced_rows_check(Oid relid, bool are_kept)
 {
 	ReferenceChanges changes = {0};
 	NodeIdentity identity;
@@ -492,15 +620,21 @@ referenced_rows_check(Oid relid)
 		/* The table may have been set aside with its rows, or the referencing one may be marked now. */
 		if (replicated_table_by_relid(old->relid) != NULL && get_rel_name(old->referencing) != NULL &&
 			is_local(old->referencing))
-			compare_with_table(old, &changes);
+		{
+			if (old->identities == NIL)
+				compare_with_table(old, &changes);
+			else if (!are_kept)
+				compare_with_newer_table(old);
+		}
 		remembered = foreach_delete_current(remembered, cell);
 	}
-	if (changes.reassigned != NULL)
+	if (changes.reassigned != NULL && !are_kept)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_KEYS_REASSIGNED),
 				 errmsg("local rows would reference other rows than before"),
 				 errdetail_internal("%s", changes.reassigned),
-				 errhint(RENUMBER_HINT)));
+				 errhint("Renumber those rows and their references on this node, or delete the references. If the "
+						 "rows stand for the same things on both sides, call quorum.resync(keep_references => true).")));
 	shmem_get_identity(&identity);
 	if (changes.changed != NULL)
 		referenced_rows_warn(identity.node_name, changes.changed);

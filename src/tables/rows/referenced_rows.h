@@ -10,6 +10,10 @@
  * A copy that a suspension or quorum.unreplicate() has left has the cluster's own rows, which an UPDATE
  * may have changed since.  There a row counts as another one only if it changes in a unique key.
  *
+ * A resync or a rejoin has an older copy of the same table, and skips part of the log.  It cannot tell an
+ * UPDATE from a DELETE and an INSERT of the same key (P27).  There a row counts as the same if none of its
+ * values has changed, or if another unique key of it has not.
+ *
  * Process: client backends and apply workers, inside a transaction.  The caller has locked the table
  * against writes and new references.
  */
@@ -45,15 +49,17 @@ extern ReferenceChanges referenced_rows_compare(WriteSetReader *reader, Oid reli
 
 #define REFERENCES_WILL_BE_ALTERED 1	/* the table may get other columns and unique keys */
 #define REFERENCES_WERE_ACCEPTED 2	/* by the origin of a marking; if that runs 1.5, by the unique keys alone */
+#define REFERENCES_ARE_OLDER 4		/* an older copy; this takes ACCESS EXCLUSIVE itself if it has local keys */
 
 /* Call before the table is emptied. */
 extern void referenced_rows_remember(Oid relid, int flags);
 
 /*
  * Call in the same transaction, once the table has the cluster's rows; InvalidOid stands for all tables.
- * Raises an error for reassigned rows.  Logs and returns the description of the changed ones, or NULL.
+ * Raises an error for reassigned rows, unless the operator has said that the references `are_kept`.  Logs
+ * and returns the description of the changed ones, or NULL.
  */
-extern char *referenced_rows_check(Oid relid);
+extern char *referenced_rows_check(Oid relid, bool are_kept);
 extern bool referenced_rows_were_refused(const ErrorData *error);
 
 /* Raises the warning for such a description. */

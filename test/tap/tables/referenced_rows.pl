@@ -151,6 +151,12 @@ like(
 	qr/WARNING: [^\n]*node "n3".*Table public\.api_key references 1 row of public\.users that the cluster's rows change/s,
 	'with a warning of the deleted row');
 
+# ---- a join of a server that has left, and has only missed an UPDATE
+$n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
+$n3->sql(q{UPDATE users SET name = 'former name' WHERE id = 2});
+joins_after("SELECT quorum.join_cluster($arguments, overwrite => true)",
+	'SELECT quorum.resync(keep_references => true)', 'a join waits for keep_references');
+
 # ---- a rejoin after a recovery that has lost a row and a migration
 $cluster->switch_over($n3);
 $n1->stop;

@@ -43,7 +43,8 @@ $away->start;
 my $PROBLEM = q{SELECT problem FROM quorum.problems WHERE detail ~ 'api_key' AND problem = };
 ok($away->poll_query_until('postgres', "$PROBLEM 'local_object_blocks'", 'local_object_blocks'), 'the node waits, and says so');
 is($away->sql(q{SET quorum.read_consistency = local; SELECT count(*) FROM users WHERE person = 'new'}), 0, 'with its old rows');
-like(slurp_file($away->logfile), qr/"api_key_owner_fkey" whose rows have changed: 3, beginning with \(ada\), \(cy\), \(orphan\)\./,
+my ($shown) = slurp_file($away->logfile) =~ /"api_key_owner_fkey" whose rows have changed: 3, among them (.*)\./;
+is(join(' ', sort split /, /, $shown), '(ada) (cy) (orphan)',
 	'its log names the keys whose rows have changed or appeared, but none that is gone');
 $away->refuses('a plain request', 'SELECT quorum.resync()', '23503', qr/keep_references => true/);
 unlike(slurp_file($away->logfile), qr/account_plan_fkey/, 'a second unique key shows that a changed row is the same');
