@@ -48,7 +48,7 @@
 
 #define SHOWN_KEYS 20
 
-/* The hashes of one row: of the referenced key, of the whole row, and of each of `columns` or `identities`. */
+/* The hashes of one row: of the referenced key, of the whole row, and of each of `columns`. */
 enum
 {
 	OF_KEY, OF_ROW, OF_COLUMNS
@@ -88,7 +88,7 @@ static LocalTransactionId remembered_in = InvalidLocalTransactionId;
 static Size
 width_of(const References *references)
 {
-	return OF_COLUMNS + list_length(references->columns) + list_length(references->identities);
+	return OF_COLUMNS + list_length(references->columns);
 }
 
 static void
@@ -239,8 +239,6 @@ hash_old_rows(References *references, Relation table, const ForeignKey *key)
 		for (int i = 0; i < list_length(references->columns); i++)
 			hashes[OF_COLUMNS + i] = sql_text(&tids, row, 1)[0] == 't' ? SAME_ROW :
 				hash_column(slot, list_nth_int(references->columns, i));
-		for (int i = 0; i < list_length(references->identities); i++)
-			hashes[OF_COLUMNS + i] = hash_key(slot, list_nth(references->identities, i));
 		MemoryContextSwitchTo(old_context);
 		MemoryContextReset(scratch);
 	}
@@ -303,14 +301,12 @@ find_references(Oid relid, const List *ignored, int flags)
 		LockRelationOid(key->referencing, AccessShareLock);
 		references = palloc(sizeof(References));
 		*references = (References) {relid, key->referencing, qualified_name_of(key->referencing), key->name,
-			.unique = columns_of(table, true),
+			.columns = columns_of(table, !with_all_columns && !is_older), .unique = columns_of(table, true),
 		.strictness = is_strict ? ANY_CHANGE : ONLY_UNIQUE_KEYS, .has_all_columns = with_all_columns};
 		for (int i = 0; i < key->count; i++)
 			references->key = lappend_int(references->key, key->to[i]);
 		if (is_older)
 			references->identities = identities_of(table, references->key);
-		else
-			references->columns = columns_of(table, !with_all_columns);
 		hash_old_rows(references, table, key);
 
 		/* An orphan references no row now, and must not get one. */
@@ -420,15 +416,27 @@ compare_with_table(References *old, ReferenceChanges *changes)
 
 /* ---- the new rows of an older copy ---- */
 
+/* A row that has lost columns is still recognized by the others, if there is one besides the key. */
 static bool
 is_same_row(const References *old, TupleTableSlot *slot)
 {
 	const uint64 *hashes = old_hashes_of(old, slot);
+	List	   *equal = NIL;
+	List	   *dropped = NIL;
+	ListCell   *cell;
 
-	for (int i = 0; hashes != NULL && i < list_length(old->identities); i++)
-		if (hashes[OF_COLUMNS + i] == hash_key(slot, list_nth(old->identities, i)))
+	if (hashes == NULL)
+		return false;
+	foreach(cell, old->columns)
+		if (TupleDescAttr(slot->tts_tupleDescriptor, lfirst_int(cell) - 1)->attisdropped)
+			dropped = lappend_int(dropped, lfirst_int(cell));
+		else if (hash_column(slot, lfirst_int(cell)) == hashes[OF_COLUMNS + foreach_current_index(cell)])
+			equal = lappend_int(equal, lfirst_int(cell));
+	foreach(cell, old->identities)
+		if (list_difference_int(lfirst(cell), equal) == NIL)
 			return true;
-	return false;
+	return list_length(equal) > list_length(old->key) &&
+		list_length(equal) + list_length(dropped) == list_length(old->columns);
 }
 
 /* Looks at the rows that are referenced now, so it also finds the new owner of an orphan. */

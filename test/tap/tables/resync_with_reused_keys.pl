@@ -14,7 +14,7 @@ my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
 my $leader = $cluster->wait_for_leader;
 my ($other, $away) = $cluster->followers;
 $leader->sql(q{
-	CREATE TABLE users (name text PRIMARY KEY, person text);
+	CREATE TABLE users (name text PRIMARY KEY, person text, obsolete int DEFAULT 1);
 	CREATE TABLE plan (id int PRIMARY KEY, code text NOT NULL UNIQUE, price int);
 	CREATE TABLE filler (id int PRIMARY KEY, t text); ALTER TABLE filler ALTER t SET STORAGE EXTERNAL;
 	INSERT INTO users SELECT unnest('{ada, bob, cy, dee, eve}'::text[]), 'old'; INSERT INTO plan VALUES (1, 'free', 0);
@@ -30,6 +30,7 @@ $away->stop;
 $leader->sql(q{
 	DELETE FROM users WHERE name IN ('ada', 'bob'); INSERT INTO users VALUES ('ada', 'new'), ('orphan', 'new');
 	UPDATE users SET person = 'renamed' WHERE name = 'cy'; UPDATE plan SET price = 5});
+$leader->sql('ALTER TABLE users DROP obsolete', timeout => 120);
 QuorumCluster::wait_until('the log to be compacted', sub {
 	$leader->sql(q{INSERT INTO filler SELECT generate_series(1, 4), repeat('x', 1000000); DELETE FROM filler});
 	return !grep { $_->sql('SELECT first_held_index FROM quorum.stats') <= $needed + 1 } $leader, $other;
