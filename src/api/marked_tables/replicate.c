@@ -49,6 +49,7 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/interleaving.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/marked_tables/local_keys.h"
 #include "tables/definitions/table_rules.h"
 #include "tables/rows/existing_copy.h"
 #include "transaction/capture/capture.h"
@@ -560,6 +561,7 @@ quorum_unreplicate(PG_FUNCTION_ARGS)
 		table_copy_send_forget(table.table_id);
 		PG_RETURN_VOID();
 	}
+	local_keys_note_unmarking(relation);
 	initStringInfo(&control);
 	writeset_put_table_forget(&control, table.table_id);
 	relation_close(relation, NoLock);	/* locked, but not open: or else its triggers could not be dropped */

@@ -10,7 +10,8 @@ use QuorumCluster;
 use Test::More;
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.min_parallel_apply_backlog = 0");
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables',
+	conf => "quorum.min_parallel_apply_backlog = 0\nmax_prepared_transactions = 1");
 my $origin = $cluster->wait_for_leader;
 my ($node, $third) = $cluster->followers;
 $origin->sql(q{
@@ -143,9 +144,21 @@ $third->without_apply(sub {
 });
 is($rivals[0]->outcome . ' ' . $reader->outcome, '00000 23503', 'a new reference waits for a confirmed deletion');
 $_->finish foreach @rivals, $reader;
+
+$third->without_apply(sub {
+	$origin->refuses('a server that hangs', q{SET quorum.commit_timeout = '1s'; SET statement_timeout = '30s';
+		DELETE FROM users WHERE id = 40}, '53400', qr/node "@{[ $third->name ]}" has not confirmed/);
+});
 $_->sql('DROP TABLE visit') foreach $origin, $third;
 
 # ---- an absent server
+
+$node->sql(q{BEGIN; SELECT FROM feed WHERE id = 13 FOR UPDATE; PREPARE TRANSACTION 'unfinished'});
+while_absent('DELETE FROM users WHERE id = 13');
+ok($node->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_locks WHERE now() - waitstart > '9s'}),
+	'an action waits for a blocker that cannot be aborted');
+$node->sql(q{COMMIT PREPARED 'unfinished'});
+is(feeds(13), '-', 'and runs afterwards');
 
 while_absent('DELETE FROM users WHERE id = 10', q{INSERT INTO users VALUES (10, 'new')}, 'UPDATE users SET id = 111 WHERE id = 11',
 	q{INSERT INTO users VALUES (11, 'new')}, 'DELETE FROM users WHERE id IN (12, 21)', 'DELETE FROM users WHERE id = 2');
@@ -171,6 +184,21 @@ is($node->sql('SET quorum.read_consistency = local; SELECT count(*) FROM users W
 $node->sql('DELETE FROM bill WHERE payer = 22; DELETE FROM feed WHERE id = 22');
 $node->reload;
 reports('local_object_blocks', '^$', 'and goes on when the orphans are gone');
+
+# ---- a key that becomes local
+
+$origin->sql(q{
+	CREATE TABLE team (id int PRIMARY KEY); CREATE TABLE player (id int PRIMARY KEY, team int REFERENCES team);
+	INSERT INTO team VALUES (1); SELECT quorum.replicate_tables('{team, player}')});
+$cluster->wait_applied;
+
+# The check worker would find the key too, a moment later.
+my $checker = $origin->worker_pid('check');
+$origin->stop_at_rest($checker);
+$origin->sql(q{SELECT quorum.unreplicate('player')});
+$origin->sql('INSERT INTO player VALUES (1, 1)');
+$third->refuses('a key that unreplicate() has just made local', 'DELETE FROM team', '23503', qr/on table "player"/);
+kill('CONT', $checker);
 
 # ---- what deletes nothing
 
