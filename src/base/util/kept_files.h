@@ -41,6 +41,9 @@ extern void kept_files_remove(void);
 /* As DROP TABLE does it, so that buffers are discarded and standbys remove their files too. */
 extern void file_remove_at_commit(const RelationFile *file);
 
+/* That releases the locks on the relations.  The session's last commit must have made it inevitable. */
+extern void kept_files_before_commit_prepared(void);
+
 /* Called by hooks.c at the events of each transaction. */
 extern void kept_files_xact(XactEvent event);
 

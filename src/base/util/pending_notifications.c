@@ -6,45 +6,54 @@
 
 #include "catalog/pg_database.h"
 #include "commands/async.h"
-#include "nodes/pg_list.h"
+#include "common/hashfn.h"
 #include "storage/lmgr.h"
+#include "utils/hsearch.h"
 
 #include "base/util/commit_memory.h"
 #include "base/util/pending_notifications.h"
 
-typedef struct Pending
-{
-	int			nest_level;
-	char	   *channel;		/* NULL: unknown */
-	char	   *payload;
-} Pending;
+#define INITIAL_COUNT 16
 
-static List *pending = NIL;		/* in commit_memory() */
-static bool is_registered = false;	/* forget(), for the end of that memory */
+static List *pending = NIL;		/* PendingNotification, in commit_memory() */
+static HTAB *hashes = NULL;		/* of those; likewise */
 
 static void
 forget(void *argument)
 {
 	pending = NIL;
-	is_registered = false;
+	hashes = NULL;
+}
+
+static uint64
+hash_text(const char *text, uint64 seed)
+{
+	return text == NULL ? 0 : hash_bytes_extended((const unsigned char *) text, (int) strlen(text), seed);
 }
 
 void
-pending_notifications_add(const char *channel, const char *payload)
+pending_notifications_add(const char *channel, const char *payload, bool is_for_others)
 {
 	static MemoryContextCallback callback = {.func = forget};
-	MemoryContext old_context = MemoryContextSwitchTo(commit_memory());
-	Pending    *item = palloc0(sizeof(Pending));
+	uint64		hash = hash_text(payload, hash_text(channel, is_for_others));
+	MemoryContext old_context;
+	PendingNotification *item;
+	bool		is_duplicate;
 
-	if (!is_registered)
-		MemoryContextRegisterResetCallback(commit_memory(), &callback);
-	is_registered = true;
-	item->nest_level = GetCurrentTransactionNestLevel();
-	if (channel != NULL)
+	if (hashes == NULL)
 	{
-		item->channel = pstrdup(channel);
-		item->payload = pstrdup(payload);
+		HASHCTL		control = {.keysize = sizeof(uint64), .entrysize = sizeof(uint64), .hcxt = commit_memory()};
+
+		hashes = hash_create("pg_quorum notifications", INITIAL_COUNT, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+		MemoryContextRegisterResetCallback(commit_memory(), &callback);
 	}
+	(void) hash_search(hashes, &hash, HASH_ENTER, &is_duplicate);
+	if (is_duplicate)
+		return;
+	old_context = MemoryContextSwitchTo(commit_memory());
+	item = palloc(sizeof(PendingNotification));
+	*item = (PendingNotification) {channel != NULL ? pstrdup(channel) : NULL, payload != NULL ? pstrdup(payload) : NULL,
+	is_for_others, GetCurrentTransactionNestLevel(), hash};
 	pending = lappend(pending, item);
 	MemoryContextSwitchTo(old_context);
 }
@@ -52,8 +61,19 @@ pending_notifications_add(const char *channel, const char *payload)
 void
 pending_notifications_add_unknown(void)
 {
-	if (pending == NIL || ((Pending *) llast(pending))->channel != NULL)
-		pending_notifications_add(NULL, NULL);
+	pending_notifications_add(NULL, NULL, false);
+}
+
+pg_attribute_hot List *
+pending_notifications_for_others(void)
+{
+	List	   *result = NIL;
+	ListCell   *cell;
+
+	foreach(cell, pending)
+		if (((PendingNotification *) lfirst(cell))->is_for_others)
+			result = lappend(result, lfirst(cell));
+	return result;
 }
 
 void
@@ -66,14 +86,17 @@ pending_notifications_subxact(SubXactEvent event, SubTransactionId id, SubTransa
 	nest_level = GetCurrentTransactionNestLevel();
 	for (int i = list_length(pending) - 1; i >= 0; i--)
 	{
-		Pending    *item = list_nth(pending, i);
+		PendingNotification *item = list_nth(pending, i);
 
 		if (item->nest_level < nest_level)
 			break;
 		if (event == SUBXACT_EVENT_COMMIT_SUB)
 			item->nest_level = nest_level - 1;
 		else
+		{
+			(void) hash_search(hashes, &item->hash, HASH_REMOVE, NULL);
 			pending = list_truncate(pending, i);
+		}
 	}
 }
 
@@ -83,7 +106,7 @@ pending_notifications_withdraw(void)
 	ListCell   *cell;
 
 	foreach(cell, pending)
-		if (((Pending *) lfirst(cell))->channel == NULL)
+		if (((PendingNotification *) lfirst(cell))->channel == NULL)
 			return;
 	if (pending != NIL)
 		AtAbort_Notify();
@@ -100,7 +123,7 @@ pending_notifications_send(void)
 
 	foreach(cell, pending)
 	{
-		const Pending *item = lfirst(cell);
+		const PendingNotification *item = lfirst(cell);
 
 		if (item->channel != NULL)
 			Async_Notify(item->channel, item->payload);

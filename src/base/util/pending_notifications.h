@@ -12,12 +12,25 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "nodes/pg_list.h"
 
-/* Call along with Async_Notify(). */
-extern void pending_notifications_add(const char *channel, const char *payload);
+typedef struct PendingNotification
+{
+	char	   *channel;		/* NULL: unknown */
+	char	   *payload;
+	bool		is_for_others;	/* other nodes' listeners may get it too */
+	int			nest_level;		/* of the (sub)transaction that owns it */
+	uint64		hash;
+} PendingNotification;
+
+/* Call along with Async_Notify().  Like that, it ignores duplicates. */
+extern void pending_notifications_add(const char *channel, const char *payload, bool is_for_others);
 
 /* The server has something pending that cannot be repeated, such as LISTEN.  It will refuse a PREPARE. */
 extern void pending_notifications_add_unknown(void);
+
+/* A new list, in the order in which they were added. */
+extern List *pending_notifications_for_others(void);
 
 extern void pending_notifications_withdraw(void);
 extern void pending_notifications_send(void);

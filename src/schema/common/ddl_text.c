@@ -29,6 +29,7 @@
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "schema/common/ddl_text.h"
+#include "transaction/prepared/local_writes.h"
 
 char *
 ddl_text(const PlannedStmt *statement, const char *query, int *location)
@@ -248,6 +249,7 @@ ddl_text_of_drop(DdlStatement *statement)
 	const DropStmt *drop = castNode(DropStmt, statement->node);
 	const char *kind = kind_of_relation(drop->removeType);
 	bool		has_others = false;
+	bool		has_permanent_others = false;
 	StringInfoData names;
 	ListCell   *cell;
 
@@ -264,7 +266,10 @@ ddl_text_of_drop(DdlStatement *statement)
 		if (name == NULL || schema == NULL)
 			continue;
 		if (!relation_has_replicated_schema(relid))
+		{
 			has_others = true;
+			has_permanent_others |= !ddl_schema_is_temporary(get_rel_namespace(relid));
+		}
 		else
 			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "", quote_qualified_identifier(schema, name));
 	}
@@ -273,6 +278,8 @@ ddl_text_of_drop(DdlStatement *statement)
 	if (has_others && names.len > 0)
 		statement->record.statement = psprintf("DROP %s %s%s", kind, names.data,
 											   drop->behavior == DROP_CASCADE ? " CASCADE" : "");
+	if (has_permanent_others && names.len > 0)
+		local_writes_note_ddl();
 }
 
 /* ---- extensions ---- */

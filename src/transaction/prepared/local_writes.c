@@ -26,6 +26,8 @@
 #include "base/node/config.h"
 #include "base/node/workers.h"
 #include "base/util/compat.h"
+#include "base/util/internal_identity.h"
+#include "base/util/run_sql.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/capture/effects/local_effects.h"
@@ -49,14 +51,36 @@ has_local_ddl(void)
 	return ddl_transaction == LOCAL_XID(MyProc);
 }
 
-/* Inside a bracket, a statement is part of another one, or of one of our functions. */
+void
+local_writes_note_ddl(void)
+{
+	if (has_local_ddl() || (quorum_ddl != DDL_LOCAL && database_is_replicated()))
+		return;
+	ddl_transaction = LOCAL_XID(MyProc);
+	ddl_was_in_replicated_database = database_is_replicated();
+	ddl_subtransaction = GetCurrentSubTransactionId();
+}
+
+/*
+ * Inside a bracket, a statement is part of another one, or of one of our functions.  But one that users'
+ * code runs there, such as an event trigger, is not repeated with the statement around it.
+ */
+static bool
+stands_alone(const UtilityCall *call)
+{
+	if (!is_in_statement)
+		return !catalog_bracket_is_open();
+	return call->context == PROCESS_UTILITY_QUERY && !creating_extension && !sql_is_running() &&
+		!internal_identity_is_assumed();
+}
+
 static bool
 may_be_local_ddl(const UtilityCall *call)
 {
 	Node	   *statement = call->statement->utilityStmt;
 
 	return IsTransactionState() && GetCommandLogLevel(statement) == LOGSTMT_DDL && !has_local_ddl() &&
-		!am_apply_worker && !is_in_statement && !catalog_bracket_is_open() && in_quorum_database() &&
+		!am_apply_worker && stands_alone(call) && in_quorum_database() &&
 		(quorum_ddl == DDL_LOCAL || !database_is_replicated());
 }
 
@@ -66,6 +90,8 @@ local_writes_utility(UtilityCall *call)
 	int			temporary_before = MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE;
 	LocalTransactionId transaction = LOCAL_XID(MyProc);
 	uint64		logged_before = capture_schema_change_count();
+	bool		is_nested = is_in_statement;
+	bool		outer_changes_permanent = is_nested && changes_permanent_relation;
 	CommandId	command;
 	volatile bool is_temporary;
 
@@ -87,9 +113,10 @@ local_writes_utility(UtilityCall *call)
 	}
 	PG_FINALLY();
 	{
-		is_in_statement = false;
+		is_in_statement = is_nested;
 		is_temporary = (MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0 && !changes_permanent_relation;
 		MyXactFlags |= temporary_before;
+		changes_permanent_relation |= outer_changes_permanent;
 	}
 	PG_END_TRY();
 
@@ -97,11 +124,8 @@ local_writes_utility(UtilityCall *call)
 	if (transaction != LOCAL_XID(MyProc) || is_temporary || capture_schema_change_count() != logged_before)
 		return;
 	CommandCounterIncrement();
-	if (GetCurrentCommandId(false) == command)
-		return;
-	ddl_transaction = transaction;
-	ddl_was_in_replicated_database = database_is_replicated();
-	ddl_subtransaction = GetCurrentSubTransactionId();
+	if (GetCurrentCommandId(false) != command)
+		local_writes_note_ddl();
 }
 
 /* A new relation is not visible in the catalog yet, but it is in the relation cache. */

@@ -19,6 +19,9 @@ extern bool transaction_has_local_changes(void);
 /* Before the steps of PRE_COMMIT, which may still add to the write set. */
 extern bool transaction_may_be_mixed(void);
 
+/* For a statement that is logged without a part of what it does here. */
+extern void local_writes_note_ddl(void);
+
 extern void local_writes_utility(UtilityCall *call);
 extern void local_writes_note_access(ObjectAccessType access, Oid class_id, Oid object_id);
 extern void local_writes_subxact(SubXactEvent event, SubTransactionId id, SubTransactionId parent_id);

@@ -24,6 +24,7 @@
 #include "base/util/commit_memory.h"
 #include "base/util/compat.h"
 #include "base/util/compat_replication.h"
+#include "base/util/kept_files.h"
 #include "base/util/lock_blockers.h"
 #include "base/util/own_locks.h"
 #include "base/util/pending_notifications.h"
@@ -252,6 +253,7 @@ mixed_commit_finish(void)
 	if (synchronous_commit != own.synchronous_commit)
 		set_local("synchronous_commit", levels[own.synchronous_commit]);
 	pending_notifications_send();
+	kept_files_before_commit_prepared();
 	prepared_commit_finish(own_prepared_commit, true);
 	own_prepared_commit = NULL;
 	own.stage = STAGE_DONE;

@@ -109,6 +109,28 @@ works('marking a new table', qq{
 	$BOTH; COMMIT; SELECT true});
 is($other->sql('TABLE marked'), 1, 'which the other node has');
 
+works('a statement with a shared and a local command', q{
+	INSERT INTO own VALUES (#); INSERT INTO shared VALUES (#); ALTER TABLE shared ADD d int, CLUSTER ON shared_pkey; SELECT true});
+$node->sql(q{
+	CREATE FUNCTION add_view() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN CREATE VIEW derived AS SELECT true; END';
+	CREATE EVENT TRIGGER add_view ON ddl_command_end WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION add_view()});
+works('an event trigger with local DDL', q{
+	INSERT INTO own VALUES (#); INSERT INTO shared VALUES (#); ALTER TABLE shared DROP d; DROP EVENT TRIGGER add_view; TABLE derived});
+$node->sql(q{CREATE SCHEMA common; CREATE TABLE common.one (id int PRIMARY KEY); CREATE TABLE two ()});
+$node->sql(q{SELECT quorum.replicate_schema('common')}, timeout => 120);
+works('one DROP of a replicated and a local table', q{
+	INSERT INTO own VALUES (#); INSERT INTO shared VALUES (#); DROP TABLE common.one, two; SELECT true});
+
+# A donor's reader gets the lock, and then looks for the file's marker.
+my ($donor, $writer) = map { WaitingSession->new($node) } 1 .. 2;
+$donor->run('SELECT quorum.hold_schemas()');
+$writer->run('BEGIN; TRUNCATE late; INSERT INTO shared VALUES (-1)');
+$donor->send(q{DO $$BEGIN LOCK late IN ACCESS SHARE MODE; ASSERT EXISTS (SELECT pg_ls_dir('pg_quorum/pgsql_tmp_kept_files')); END$$});
+$node->poll_query_until('postgres', 'SELECT count(*) > 0 FROM pg_locks WHERE NOT granted');
+$writer->run('COMMIT');
+is($donor->outcome, '00000', 'a file that a donor needs is marked as kept before its lock is released');
+$_->finish foreach $donor, $writer;
+
 $id++;
 my $script = $node->basedir . '/pipeline.sql';
 PostgreSQL::Test::Utils::append_to_file($script, with_id("\\startpipeline\n$BOTH;\n\\endpipeline\n") =~ s/; /;\n/r);

@@ -78,6 +78,23 @@ is( $node->sql(q{SELECT array_agg(id ORDER BY id), to_regclass('created'), to_re
 	'{5,9}|created||\x78', 'the apply worker commits the local changes');
 is($leader->sql("SELECT outcome FROM $outcome_call"), 'committed', 'quorum.outcome() says so');
 
+my ($listener, $migration) = map { WaitingSession->new($node) } 1 .. 2;
+push @sessions, $listener, $migration;
+$listener->run('LISTEN news');
+my $pid = $migration->run('SELECT pg_backend_pid()');
+$leader->sql(q{CREATE TABLE other (id int PRIMARY KEY); SELECT quorum.replicate('other')});
+$migration->run(q{BEGIN; INSERT INTO job VALUES (0); ALTER TABLE other ADD c int; NOTIFY news, 'one'; NOTIFY news, 'two'});
+$node->without_apply(sub {
+	$leader->sql('UPDATE account SET id = id WHERE id = 1');
+	$migration->send('COMMIT');
+	QuorumCluster::wait_until('the PREPARE', sub { prepared() == 1 });
+	$leader->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_attribute WHERE attrelid = 'other'::regclass AND attname = 'c'});
+	$node->sql("SELECT pg_terminate_backend($pid, 60000)");
+});
+wait_until_settled();
+is(join(' ', $listener->run('SELECT FROM account; SELECT 1') =~ /payload "(\w+)"/g), 'one two',
+	'the apply worker sends the notifications, also those of a migration');
+
 # ---- the server crashes
 
 $node->sql('TRUNCATE job');
