@@ -170,7 +170,17 @@ class Bystander:
     def read(self, session):
         row = self.receipts.last_acknowledged
         query = f'SELECT id FROM bystander.{self.receipts.name} WHERE id = {row}'
-        if not self.rng.choice(self.ways_to_read)(session, query):
+        way, began = self.rng.choice(self.ways_to_read), time.monotonic()
+        try:
+            rows = way(session, query)
+        except Failure as error:
+            # Beside marked tables, what begins like local work stops waiting for apply after a second.
+            if not (self.cluster.layout.setup == 'marked' and way is not Session.sql and time.monotonic() - began >= 1
+                    and error.sqlstate == '40001' and 'too old for a linearizable read' in str(error)):
+                raise
+            self.journal.counts['bystander reads that stopped waiting'] += 1
+            rows = session.sql('ROLLBACK; ' * session.in_transaction() + query)
+        if not rows:
             self.journal.report('bystander', 'an acknowledged commit is not seen', (session.label, row))
 
     def explain(self, attempt):

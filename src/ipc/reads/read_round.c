@@ -236,6 +236,14 @@ read_round_await_index(uint64 index)
 	read_round_applied(turn_applied_index());
 }
 
+void
+read_round_leave(void)
+{
+	SpinLockAcquire(&rounds->mutex);
+	unlink_reader(MyBackendId);
+	SpinLockRelease(&rounds->mutex);
+}
+
 ReaderState
 read_round_poll(uint64 *index)
 {

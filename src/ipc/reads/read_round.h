@@ -49,6 +49,9 @@ extern void read_round_ask_for_news(void);
 /* As if a round had given this index.  Entries that are gathered for the apply worker are given to it now. */
 extern void read_round_await_index(uint64 index);
 
+/* The backend no longer waits for the answer. */
+extern void read_round_leave(void);
+
 /* *index: of a reader that is APPLYING or DONE. */
 extern ReaderState read_round_poll(uint64 *index);
 

@@ -13,6 +13,7 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
+#include "utils/guc.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
@@ -41,6 +42,7 @@ static SharedSnapshots *shared_snapshots = NULL;	/* by the backend's place in Pr
 static bool has_waited = false;
 static bool has_waited_late = false;
 static bool found_no_quorum = false;
+static bool was_cut_short = false;
 static uint64 read_index = 0;
 
 static TimestampTz prepared_at = 0; /* when the message arrived that statement_prepare() has seen */
@@ -76,7 +78,7 @@ statement_prepare(void)
 		return;
 	prepared_at = GetCurrentStatementStartTimestamp();
 	staleness_begin_statement();
-	has_waited = has_waited_late = found_no_quorum = false;
+	has_waited = has_waited_late = found_no_quorum = was_cut_short = false;
 }
 
 pg_attribute_hot void
@@ -105,16 +107,42 @@ statement_has_waited_first(void)
 	return has_waited && !has_waited_late;
 }
 
+bool
+statement_wait_was_cut_short(void)
+{
+	return was_cut_short;
+}
+
+pg_attribute_hot static bool
+obtain_index(ReadExtent extent, bool is_local, uint64 *index)
+{
+	/* DEFERRABLE asks to wait rather than get 40001.  A backup begins like local work, and nobody retries it. */
+	if (!is_local || XactDeferrable || !barrier_is_deferred() || strcmp(application_name, "pg_dump") == 0)
+	{
+		found_no_quorum = !read_wait_for_quorum(extent, index);
+		return !found_no_quorum;
+	}
+	if (!was_cut_short && read_wait_briefly(extent, index))
+		return true;
+
+	/* A planner that has yielded leaves the wait to the start of its query. */
+	if (lock_yield_ended_wait())
+		found_no_quorum = true;
+	else
+		was_cut_short = true;
+	return false;
+}
+
 pg_attribute_hot bool
-statement_wait_for_quorum(ReadExtent extent)
+statement_wait_for_quorum(ReadExtent extent, bool is_local)
 {
 	uint64		index = read_index;
 
 	/* The apply worker would wait for itself, and so would a session that it cannot abort. */
 	Assert(!am_apply_worker);
 	Assert(InterruptHoldoffCount == 0);
-	found_no_quorum = !has_waited && !read_wait_is_skipped(&index) && !read_wait_for_quorum(extent, &index);
-	if (found_no_quorum)
+	found_no_quorum = false;
+	if (!has_waited && !read_wait_is_skipped(&index) && !obtain_index(extent, is_local, &index))
 		return false;
 	read_index = index;
 	has_waited = true;
@@ -159,7 +187,7 @@ snapshot_is_chosen(void)
 }
 
 /* A chosen snapshot needs no wait, but a server that is cut off from its cluster serves none. */
-static bool
+bool
 transaction_is_covered(void)
 {
 	return covered_transaction == LOCAL_XID(MyProc) || (snapshot_is_chosen() && node_has_quorum());
@@ -172,7 +200,7 @@ transaction_check_snapshot(Snapshot snapshot)
 	if (!transaction_is_covered())
 	{
 		if (!has_waited)
-			has_waited_late = statement_wait_for_quorum(READ_CHOSEN);
+			has_waited_late = statement_wait_for_quorum(READ_CHOSEN, false);
 		if (!has_waited)
 			report_no_linearizable_read();
 		if (!snapshot_is_chosen())
@@ -218,24 +246,24 @@ transaction_note_import(void)
 /* ---- inside a statement ---- */
 
 static bool
-wait_once(void)
+wait_once(bool is_local)
 {
 	if (!has_waited)
-		has_waited_late = statement_wait_for_quorum(READ_ACKNOWLEDGED);
+		has_waited_late = statement_wait_for_quorum(READ_ACKNOWLEDGED, is_local);
 	return has_waited;
 }
 
 bool
-late_barrier_try(void)
+late_barrier_try(bool is_local)
 {
-	return !found_no_quorum && wait_once();
+	return !found_no_quorum && wait_once(is_local);
 }
 
 void
 late_barrier_call(void)
 {
 	Assert(call_snapshot_is_unused() && !IsolationUsesXactSnapshot());
-	if (!late_barrier_try())
+	if (!late_barrier_try(true))
 		return;
 	if (!exact_snapshot_is_newest(GetActiveSnapshot()))
 		renew_call_snapshot();
@@ -276,7 +304,7 @@ late_barrier_query(QueryDesc *query)
 		 */
 		if (can_be_renewed &&
 			(plan_inserts_replicated_rows(plan) || plan_names_replicated_table(plan) || plan_shares_snapshot(plan)) &&
-			late_barrier_try())
+			late_barrier_try(plan_is_local(plan)))
 			renew_after_wait(query);
 		return;
 	}
@@ -285,7 +313,7 @@ late_barrier_query(QueryDesc *query)
 		transaction_check_snapshot(GetTransactionSnapshot());
 		return;
 	}
-	if (!wait_once())
+	if (!wait_once(false))
 	{
 		if (lock_yield_ended_wait())
 			return;
@@ -316,7 +344,7 @@ late_barrier_key_check(void)
 		transaction_check_snapshot(GetTransactionSnapshot());
 	else if (!has_waited)		/* otherwise the snapshot was taken after the wait */
 	{
-		if (!wait_once())
+		if (!wait_once(false))
 			report_no_linearizable_read();
 		renew_call_snapshot();
 	}
@@ -340,12 +368,12 @@ late_barrier_utility(Node *statement)
 {
 	/* A later wait would hold a lock that keeps this node from applying the log. */
 	if (locks_replicated_table(statement) && !IsolationUsesXactSnapshot())
-		(void) late_barrier_try();
+		(void) late_barrier_try(false);
 	if (!utility_needs_read_barrier(statement))
 		return;
 	if (IsolationUsesXactSnapshot())
 		transaction_check_snapshot(GetTransactionSnapshot());
-	else if (!wait_once())
+	else if (!wait_once(false))
 		report_no_linearizable_read();
 	else if (ActiveSnapshotSet())
 		renew_call_snapshot();	/* only VOLATILE code runs these, so the snapshot is their own */

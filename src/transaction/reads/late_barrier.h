@@ -9,8 +9,11 @@
  *
  * No query reads a replicated table under a snapshot that lacks the statement's read index.  A
  * snapshot that nothing has used yet is replaced.  Any other is compared with the index, and the query
- * fails with 40001 if it is too old.  That is only a safety net, because whatever could read under a
- * fixed snapshot has waited first, if there was a quorum (read_barrier.c).
+ * fails with 40001 if it is too old.  That is rare, because whatever could read under a fixed snapshot
+ * waits first (read_barrier.c).
+ *
+ * That first wait only spares the error, and no result depends on it.  So for *local* work, which
+ * names no marked table, it is cut short after BRIEF_WAIT_MS.
  *
  * Process: client backend, parallel worker.
  */
@@ -37,12 +40,14 @@ extern bool statement_has_waited(void);
 extern bool statement_has_waited_first(void);	/* before it took any snapshot */
 
 /* read_wait_for_quorum(), whose index then serves for the rest of the statement. */
-extern bool statement_wait_for_quorum(ReadExtent extent);
+extern bool statement_wait_for_quorum(ReadExtent extent, bool is_local);
+extern bool statement_wait_was_cut_short(void);
 
 /* ---- transactions with one snapshot ---- */
 
 /* The snapshot is recent enough. */
 extern void transaction_note_covered(void);
+extern bool transaction_is_covered(void);
 
 /* Waits and compares, unless that is known already.  Raises 25006 or 40001. */
 extern void transaction_check_snapshot(Snapshot snapshot);
@@ -59,8 +64,8 @@ extern void transaction_note_import(void);	/* of a snapshot that is not stale */
 
 /* ---- inside a statement ---- */
 
-/* Waits, unless the statement has tried that already.  Returns false if there was no quorum. */
-extern bool late_barrier_try(void);
+/* Waits, unless the statement has tried that already.  Returns false if the wait has failed. */
+extern bool late_barrier_try(bool is_local);
 
 /* Before a function that shares the active snapshot, which must be unused. */
 extern void late_barrier_call(void);

@@ -120,7 +120,7 @@ point_write_repeat(QueryDesc *query)
 	if (query->estate->es_processed != 0)
 		return;
 	replan_note_wait();
-	if (!statement_wait_for_quorum(READ_ACKNOWLEDGED))
+	if (!statement_wait_for_quorum(READ_ACKNOWLEDGED, false))
 		report_no_linearizable_read();
 	query->estate->es_processed = run_once_more(query);
 }

@@ -10,8 +10,8 @@
  * is compared with what was acknowledged, and refused with 40001 if it is too old.  An imported snapshot and that of a replication
  * slot are used as they are while the node has a quorum, because the client has asked for that moment.
  *
- * Whatever could read a replicated table under a snapshot that is already fixed waits first if there
- * is a quorum, and starts without if there is none.  That is a transaction with one snapshot, and a
+ * Whatever could read a replicated table under a snapshot that is already fixed waits first.  It starts
+ * all the same if there is no quorum, or if it is local work and the wait is long.  That is a transaction with one snapshot, and a
  * function that shares its caller's snapshot (plan_calls.h).  If a plan calls the function, the query
  * waits at its start; otherwise the call itself does.  Any other code waits when it reaches such a
  * table (late_barrier.h).
@@ -81,9 +81,6 @@
 #include "transaction/reads/replan.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/writer.h"
-
-/* A statement that reads nothing replicated, such as a query of quorum.status, waits no longer than this for a snapshot without a gap. */
-#define STATUS_PATIENCE_MS 1000
 
 static int	nesting_level = 0;
 static Portal calling_portal = NULL;	/* that of the utility statement which runs; it may be a CALL */
@@ -180,10 +177,11 @@ plan_again(QueryDesc *query)
 
 /*
  * The first statement of a transaction with one snapshot.  Without a quorum one that reads nothing replicated goes on, and a later one that does asks
- * again.  One that stands alone and reads nothing replicated need not wait.
+ * again.  One that stands alone and reads nothing replicated need not wait.  A call on the fast path
+ * has neither a query nor a utility statement.
  */
 static void
-first_statement_barrier(QueryDesc *query, bool needs_wait)
+first_statement_barrier(QueryDesc *query, const UtilityCall *utility, bool needs_wait)
 {
 	int			patience_ms = quorum_commit_timeout_ms;
 	bool		is_current;
@@ -194,7 +192,16 @@ first_statement_barrier(QueryDesc *query, bool needs_wait)
 		return;
 	}
 	replan_note_wait();
-	is_current = needs_wait && statement_wait_for_quorum(READ_CHOSEN);
+	is_current = needs_wait && statement_wait_for_quorum(READ_CHOSEN, true);
+
+	/* Only now is it worth finding out whether the statement is local. */
+	if (needs_wait && !is_current && statement_wait_was_cut_short())
+	{
+		if (query != NULL ? plan_is_local(query->plannedstmt) : utility == NULL || utility_is_local(utility))
+			patience_ms = BRIEF_WAIT_MS;
+		else
+			is_current = statement_wait_for_quorum(READ_CHOSEN, false);
+	}
 	if (is_current && query != NULL && replan_is_needed())
 	{
 		/* The planner may evaluate functions.  It may also wait for locks, so the snapshot is renewed twice. */
@@ -202,7 +209,7 @@ first_statement_barrier(QueryDesc *query, bool needs_wait)
 		plan_again(query);
 	}
 	if (!is_current && query != NULL && !IsTransactionBlock() && query_read_scope(query) == READS_NOTHING)
-		patience_ms = STATUS_PATIENCE_MS;
+		patience_ms = BRIEF_WAIT_MS;
 	if ((is_current || turn_is_shared()) && first_snapshot_renew(query, patience_ms) && is_current)
 		transaction_note_covered();
 	first_snapshot_settle();
@@ -237,7 +244,7 @@ query_barrier(QueryDesc *query, bool is_required)
 	if (IsolationUsesXactSnapshot())
 	{
 		if (first_snapshot_is_open())
-			first_statement_barrier(query, true);
+			first_statement_barrier(query, NULL, true);
 		else if (replan_is_needed())	/* a utility statement around the query may have waited */
 			plan_again(query);
 		if (is_required)
@@ -247,7 +254,8 @@ query_barrier(QueryDesc *query, bool is_required)
 	lock_yield_begin(query);
 
 	/* A function in a parameter of EXECUTE may have waited, and has then read under this snapshot. */
-	has_waited = snapshot_is_covered(query->snapshot) || statement_wait_for_quorum(READ_ACKNOWLEDGED);
+	has_waited = snapshot_is_covered(query->snapshot) ||
+		statement_wait_for_quorum(READ_ACKNOWLEDGED, !is_required && plan_is_local(query->plannedstmt));
 	if (!has_waited && is_required)
 		report_no_linearizable_read();
 	if (lock_yield_end() || replan_is_needed())
@@ -268,7 +276,7 @@ utility_barrier(bool owns_snapshot)
 {
 	if (IsolationUsesXactSnapshot())
 		transaction_check_snapshot(GetTransactionSnapshot());
-	else if (!statement_wait_for_quorum(READ_ACKNOWLEDGED))
+	else if (!statement_wait_for_quorum(READ_ACKNOWLEDGED, false))
 		report_no_linearizable_read();
 	else if (owns_snapshot)
 		renew_call_snapshot();
@@ -317,12 +325,23 @@ write_waits_first(const PlannedStmt *plan)
 		(advisory_locks_may_be_held() || (values_must_rise() && plan_uses_replicated_sequence(plan)));
 }
 
+/*
+ * A plain INSERT reads unique indexes.  With one snapshot it relies on the wait of the transaction's
+ * first statement, which local work may have cut short.
+ */
+pg_attribute_hot static bool
+insert_lacks_wait(const PlannedStmt *plan)
+{
+	return IsolationUsesXactSnapshot() && plan_inserts_replicated_rows(plan) && code_may_need_barrier() &&
+		barrier_is_deferred() && !transaction_is_covered();
+}
+
 /* The snapshot does not matter here.  Without a quorum, the error is the one that COMMIT would raise. */
 static void
-wait_before_drawing(void)
+wait_before_writing(void)
 {
 	gate_check_may_write();
-	if (!late_barrier_try())
+	if (!late_barrier_try(false))
 		report_no_linearizable_read();
 }
 
@@ -334,14 +353,15 @@ note_started(const QueryDesc *query)
 	bool		may_draw = plan->commandType != CMD_SELECT || plan->hasModifyingCTE ||
 		(local_effects_sequence_calls() & SEQUENCE_CALL_NEXTVAL) != 0;
 
-	if (may_draw && !statement_has_waited() && values_must_rise() && plan_uses_replicated_sequence(plan))
-		wait_before_drawing();
+	if (may_draw && !statement_has_waited() &&
+		((values_must_rise() && plan_uses_replicated_sequence(plan)) || insert_lacks_wait(plan)))
+		wait_before_writing();
 	sequence_order_note_start(may_draw);
 	if (!advisory_locks_may_be_held())
 		return;
 
 	/* The queries of parallel workers do not come here. */
-	if (plan->parallelModeNeeded && statement_has_waited())
+	if (plan->parallelModeNeeded && (statement_has_waited() || statement_wait_was_cut_short()))
 		advisory_locks_note_use(query->snapshot, true);
 	else if (plan_names_replicated_table(plan))
 		advisory_locks_note_use(query->snapshot, plan_reads_replicated_table(plan));
@@ -357,7 +377,7 @@ note_copy(const CopyStmt *copy)
 		return;
 	is_replicated = utility_needs_read_barrier((Node *) copy);
 	if (is_replicated && copy->is_from && values_must_rise())
-		wait_before_drawing();
+		wait_before_writing();
 	sequence_order_note_start(copy->is_from);
 	if (is_replicated && advisory_locks_may_be_held() && ActiveSnapshotSet())
 		advisory_locks_note_use(GetActiveSnapshot(), !copy->is_from);
@@ -378,7 +398,7 @@ static void
 first_statement_in_procedure(QueryDesc *query)
 {
 	if (may_need_late_barrier())
-		(void) late_barrier_try();
+		(void) late_barrier_try(plan_is_local(query->plannedstmt));
 	if (first_snapshot_renew_in_procedure(query, calling_portal))
 		return;
 	first_snapshot_settle();
@@ -450,7 +470,7 @@ pg_attribute_hot static void
 prepare_snapshot(QueryCall *call, bool runs)
 {
 	if (is_first_statement())
-		first_statement_barrier(call->query, first_statement_waits(call->query));
+		first_statement_barrier(call->query, NULL, first_statement_waits(call->query));
 	else if (is_first_in_procedure())
 		first_statement_in_procedure(call->query);
 	else if (runs && may_see_a_gap(call->query))
@@ -651,7 +671,7 @@ barrier_utility(UtilityCall *call)
 
 	/* Those without a snapshot (SET, SHOW, LOCK, SAVEPOINT) read nothing under it. */
 	if (is_first_statement() && portal_snapshot_is_active())
-		first_statement_barrier(NULL, first_statement_waits(NULL));
+		first_statement_barrier(NULL, call, first_statement_waits(NULL));
 	if (may_wait && utility_needs_read_barrier(statement))
 	{
 		utility_barrier(portal_snapshot_is_active());
@@ -659,7 +679,7 @@ barrier_utility(UtilityCall *call)
 			replan_utility(call);
 	}
 	else if (may_wait && built_in_transaction == LOCAL_XID(MyProc) && portal_snapshot_is_active() &&
-			 statement_wait_for_quorum(READ_ACKNOWLEDGED))
+			 statement_wait_for_quorum(READ_ACKNOWLEDGED, true))
 		renew_portal_snapshot();
 	else if (turn_is_shared() && !am_apply_worker && !IsolationUsesXactSnapshot() && IsTransactionState() && IsA(call->statement->utilityStmt, CopyStmt) &&
 			 portal_snapshot_is_active() && in_quorum_database() && utility_needs_read_barrier(call->statement->utilityStmt))
@@ -689,7 +709,7 @@ note_fast_path(Oid function)
 		fast_path_at = GetCurrentStatementStartTimestamp();
 	note_code_before_statement();
 	if (first_snapshot_is_open())
-		first_statement_barrier(NULL, first_statement_waits(NULL));
+		first_statement_barrier(NULL, NULL, first_statement_waits(NULL));
 	if (large_objects_function_looks_up(function) && reads_are_linearizable() && !IsParallelWorker() &&
 		database_capture_is_complete())
 	{
@@ -719,7 +739,7 @@ wait_before_call(Oid function)
 	if (IsolationUsesXactSnapshot())
 	{
 		/* The snapshot stays open, and the first statement takes it once more. */
-		if (ActivePortal == NULL && first_snapshot_is_open() && !statement_has_waited() && late_barrier_try() &&
+		if (ActivePortal == NULL && first_snapshot_is_open() && !statement_has_waited() && late_barrier_try(true) &&
 			first_snapshot_renew(NULL, quorum_commit_timeout_ms))
 			transaction_note_covered();
 		return;
@@ -739,7 +759,7 @@ wait_before_call(Oid function)
 	else if (barrier_is_deferred() && !IsParallelWorker())
 	{
 		built_in_transaction = LOCAL_XID(MyProc);
-		(void) late_barrier_try();
+		(void) late_barrier_try(true);
 	}
 }
 

@@ -15,6 +15,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
+#include "base/util/hook_call.h"
 
 /* ---- read_scope.c ---- */
 
@@ -54,6 +55,12 @@ extern bool plan_reads_replicated_table(const PlannedStmt *plan);
  * any parameter with that OID counts.
  */
 extern bool plan_names_replicated_table(const PlannedStmt *plan);
+
+/* Can only a function, a trigger or a foreign key lead it to a marked table? */
+extern bool plan_is_local(const PlannedStmt *plan);
+
+/* The same for a utility statement, whose query this rewrites, and so locks its tables. */
+extern bool utility_is_local(const UtilityCall *call);
 
 /* Does a utility statement read one?  What it runs through the executor is looked at there. */
 extern bool utility_needs_read_barrier(Node *statement);
@@ -105,6 +112,10 @@ typedef enum ReadExtent
  * Interruptible: holds no lock but those of the transaction, and has interrupts enabled.
  */
 extern bool read_wait_for_quorum(ReadExtent extent, uint64 *read_index);
+
+/* The same, but also false after this long, or at once while the node lacks what timed out before. */
+#define BRIEF_WAIT_MS 1000
+extern bool read_wait_briefly(ReadExtent extent, uint64 *read_index);
 
 /* For clients' statements: does quorum.max_staleness let this one begin at once? */
 extern bool read_wait_is_skipped(uint64 *read_index);

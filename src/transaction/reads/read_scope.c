@@ -28,10 +28,15 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "commands/extension.h"
+#include "commands/prepare.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/plannodes.h"
+#include "optimizer/optimizer.h"
+#include "parser/analyze.h"
+#include "rewrite/rewriteHandler.h"
 #include "storage/lock.h"
+#include "tcop/utility.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -336,6 +341,34 @@ nested_plan_needs_barrier(const PlannedStmt *plan)
 {
 	return plan_reads_replicated_table(plan) || plan_calls(plan, CALL_SERVICE) ||
 		plan_uses_replicated_large_objects(plan);
+}
+
+pg_attribute_hot bool
+plan_is_local(const PlannedStmt *plan)
+{
+	return !plan_names_replicated_table(plan) && !plan_calls(plan, CALL_SERVICE);
+}
+
+bool
+utility_is_local(const UtilityCall *call)
+{
+	Node	   *statement = call->statement->utilityStmt;
+	Query	   *query = UtilityContainsQuery(statement);
+	PlannedStmt plan = {.type = T_PlannedStmt};
+	bool		has_policies;
+
+	if (IsA(statement, CopyStmt) && ((CopyStmt *) statement)->query != NULL)
+	{
+		RawStmt		source = {.type = T_RawStmt, .stmt = copyObject(((CopyStmt *) statement)->query)};
+
+		query = parse_analyze_fixedparams(&source, call->query, NULL, 0, NULL);
+	}
+	if (IsA(statement, ExecuteStmt))
+		plan.relationOids = list_copy(FetchPreparedStatement(((ExecuteStmt *) statement)->name, true)->plansource->relationOids);
+	else if (query != NULL)
+		extract_query_dependencies((Node *) QueryRewrite(copyObject(query)), &plan.relationOids, &plan.invalItems,
+								   &has_policies);
+	return plan_is_local(&plan) && !utility_needs_read_barrier(statement);
 }
 
 static bool

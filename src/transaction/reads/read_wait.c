@@ -37,6 +37,9 @@ PG_FUNCTION_INFO_V1(quorum_last_commit_index);
 
 void		(*read_wait_before_snapshot) (void) = NULL;
 
+/* A brief wait for this index has timed out.  Until it is applied, another would only add up. */
+static uint64 overdue_index = 0;
+
 static bool
 apply_has_failed(void)
 {
@@ -94,8 +97,8 @@ read_wait_is_skipped(uint64 *read_index)
 }
 
 /* A lease gives the index, and the tables are mostly there already; else a round is asked for one. */
-pg_attribute_hot bool
-read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
+pg_attribute_hot static bool
+wait_for_read_index(ReadExtent extent, bool is_brief, uint64 *read_index)
 {
 	bool		has_index = index_under_lease(extent, read_index);
 	bool		has_waited = false;
@@ -120,7 +123,7 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 		return !identity_is_awaited() && !server_is_detached();
 	}
 	started = monotonic_us();
-	if (is_hopeless(READER_IDLE, 0, 0))
+	if (is_hopeless(READER_IDLE, 0, 0) || (is_brief && turn_applied_index() < overdue_index))
 		return false;
 	if (has_index)
 		read_round_await_index(*read_index);
@@ -130,6 +133,13 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 	{
 		if (is_hopeless(state, *read_index, (uint64) ms_since(started)))
 			return false;
+		if (is_brief && ms_since(started) >= BRIEF_WAIT_MS)
+		{
+			/* The lock watcher would abort maintenance that still seems to wait for apply. */
+			read_round_leave();
+			overdue_index = state == READER_APPLYING ? *read_index : 0;
+			return false;
+		}
 		if (state == READER_FAILED)
 			read_round_ask();
 		if (has_waited && !lock_yield_if_needed())
@@ -139,8 +149,21 @@ read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
 	}
 	if (!has_index)
 		pg_atomic_fetch_add_u64(&QuorumShmem->counters.reads_waited, 1);
+	overdue_index = 0;
 	begin_read();
 	return true;
+}
+
+pg_attribute_hot bool
+read_wait_for_quorum(ReadExtent extent, uint64 *read_index)
+{
+	return wait_for_read_index(extent, false, read_index);
+}
+
+pg_attribute_hot bool
+read_wait_briefly(ReadExtent extent, uint64 *read_index)
+{
+	return wait_for_read_index(extent, true, read_index);
 }
 
 /* ---- what is said otherwise ---- */

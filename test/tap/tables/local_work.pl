@@ -1,5 +1,5 @@
 # Tier: extra; also pg18
-# Beside marked tables, local work needs no quorum, and plain local work never waits.  Code that reaches a marked table after all never reads
+# Beside marked tables, local work needs no quorum, and waits a second at most.  Code that reaches a marked table after all never reads
 # stale rows.  The orphans of a local foreign key to a marked table are reported.
 use strict;
 use warnings;
@@ -8,9 +8,10 @@ use lib "$FindBin::Bin/../../lib";
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
 use Test::More;
+use Time::HiRes qw(time);
 use WaitingSession;
 
-my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables');
+my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => 'max_connections = 50');
 my $leader = $cluster->wait_for_leader;
 $leader->sql(q{
 	CREATE TABLE marked (id int PRIMARY KEY, n int NOT NULL, code numeric, name text, UNIQUE (code, name));
@@ -124,10 +125,19 @@ fall_behind();
 local_work_succeeds('on a lagging node', 'read committed');
 is($node->sql(q{SET default_transaction_isolation = 'repeatable read'; SELECT count(*) FROM quorum.status}, timeout => 60),
 	1, 'on a lagging node: quorum.status answers at any isolation level');
+
+# ---- local_work_under_a_fixed_snapshot_waits_a_second
+$node->sql('ALTER FUNCTION count_own STABLE');
+local_work_succeeds('on a lagging node, with a STABLE function', 'read committed', 'repeatable read', 'serializable');
+my $began = time;
+$node->sql("SELECT count_own(); $repeatable; COPY (TABLE own) TO STDOUT; COMMIT;" x 10, timeout => 60);
+cmp_ok(time - $began, '<', 10, 'the waits of twenty statements do not add up');
+$node->sql('ALTER FUNCTION count_own VOLATILE');
 resume();
 
 # ---- code_that_reaches_a_marked_table_sees_the_last_write
 my $session = WaitingSession->new($node);
+$session->run('SET default_transaction_deferrable = on');    # a busy machine may resume apply late
 foreach my $sql (
 	'SELECT perhaps(true) FROM own WHERE id = 1',
 	'SELECT stable_read() FROM own WHERE id = 1',
@@ -140,7 +150,7 @@ foreach my $sql (
 	'INSERT INTO child VALUES (100 + WRITTEN) RETURNING id - 100',
 	'BEGIN; INSERT INTO deferring VALUES (1); COMMIT; SELECT max(n) FROM copied',
 	'CREATE TABLE keyed AS SELECT 100 + WRITTEN AS id; ALTER TABLE keyed ADD FOREIGN KEY (id) REFERENCES marked; SELECT id - 100 FROM keyed',
-	"$parallel; SELECT stable_read(); RESET ALL",
+	"$parallel; SELECT stable_read(); " . $parallel =~ s/on$/off/r,
 	"$repeatable; SELECT perhaps(true); COMMIT",
 	"$repeatable; INSERT INTO child VALUES (100 + WRITTEN) RETURNING id - 100; COMMIT",
 	"PREPARE q AS $one; $repeatable; EXECUTE q; COMMIT",
@@ -165,6 +175,55 @@ is($session->run('FETCH c; COMMIT'), $written, 'a cursor keeps the moment of its
 my $mislabeled = 'SELECT mislabeled(id) FROM own WHERE id = 1';
 is(run_behind($session, $mislabeled), '40001', "an IMMUTABLE function gets no stale row, attempt $_") foreach 1, 2;
 is($session->run($mislabeled), $written, 'a snapshot that lacks nothing is good enough');
+
+# ---- work_that_stopped_waiting_is_never_stale
+# A statement that names the marked table, or can take a new snapshot, sees the last write.  Any other fails.
+$leader->sql(q{CREATE TABLE freed (id int PRIMARY KEY); INSERT INTO freed VALUES (1), (2), (3), (4); SELECT quorum.replicate('freed')});
+my $started = "$repeatable; SELECT FROM own";
+my @current = (
+	"$repeatable; $one", "$repeatable; DECLARE c CURSOR FOR TABLE shown; FETCH c", "$repeatable; COPY (TABLE shown) TO STDOUT",
+	"PREPARE q AS TABLE shown; $repeatable; EXECUTE q", "$repeatable DEFERRABLE; SELECT FROM own; $one",
+	"SET application_name = pg_dump; $started; $one", 'SELECT perhaps(true) FROM own WHERE id = 1 AND first_own() = 1',
+	'INSERT INTO child VALUES (100 + WRITTEN * first_own()) RETURNING id - 100',
+	"$repeatable; INSERT INTO freed VALUES (1) RETURNING WRITTEN", "$started; INSERT INTO freed VALUES (2) RETURNING WRITTEN",
+	"$started; SELECT WRITTEN WHERE takes(3)", 'SELECT WRITTEN WHERE first_own() = 1 AND takes(4)');
+my @refused = (
+	'SELECT stable_read()', 'SELECT calls_stable()', 'SELECT reads_view()', "$parallel; SELECT stable_read()",
+	'INSERT INTO checked VALUES (WRITTEN - 1)', q{SELECT query_to_xml('TABLE shown', true, true, '')},
+	'BEGIN; DECLARE c CURSOR WITH HOLD FOR SELECT stable_read(); COMMIT',
+	"$started; TABLE shown", "$started; SELECT perhaps(true)", "$started; COPY marked TO STDOUT",
+	"$started; DELETE FROM marked WHERE id = 1", "$started; INSERT INTO child VALUES (1)",
+	"$repeatable; INSERT INTO deferring VALUES (1); COMMIT",
+	q{SET default_transaction_isolation = 'repeatable read'; DO 'BEGIN COMMIT; PERFORM FROM own; PERFORM FROM marked; END'});
+$node->sql(q{CREATE FUNCTION first_own() RETURNS int LANGUAGE plpgsql STABLE AS 'BEGIN RETURN (SELECT min(id) FROM own); END';
+	CREATE FUNCTION takes(id int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN INSERT INTO freed VALUES (id); RETURN true; END'});
+my %sessions = map { $_ => WaitingSession->new($node) } @current, @refused;
+fall_behind();
+$leader->sql('DELETE FROM freed');
+
+# After this wait has timed out, a session begins all local work at once.
+$_->send('SELECT first_own()') foreach values %sessions;
+$_->outcome foreach values %sessions;
+$sessions{$_}->send(s/WRITTEN/$written/gr) foreach keys %sessions;
+my $waiting = q{SELECT count(DISTINCT coalesce(leader_pid, pid)) FROM pg_stat_activity
+	WHERE backend_type IN ('client backend', 'parallel worker') AND wait_event_type = 'Extension' AND application_name !~ 'quorum'
+	AND query_start < now() - interval '1.5 s'};
+QuorumCluster::wait_until('all to wait', sub { $node->sql($waiting) >= grep { !$_->is_done } values %sessions });
+resume();
+$_->outcome foreach values %sessions;
+is((split /\n/, $sessions{$_}->output)[-2], $written, "waits: $_") or diag($sessions{$_}->error) foreach @current;
+like($sessions{$_}->error, qr/40001: could not read: the snapshot/, "fails: $_") foreach @refused;
+$_->finish foreach values %sessions;
+
+# ---- an_index_build_that_stopped_waiting_may_hold_up_apply
+$node->sql(q{CREATE FUNCTION slowly(id int) RETURNS int LANGUAGE plpgsql IMMUTABLE
+	AS 'BEGIN PERFORM pg_sleep(4) WHERE id = 1; RETURN id; END'});
+fall_behind();
+$session->send("$repeatable NOT DEFERRABLE; CREATE INDEX ON marked (slowly(id))");
+$node->poll_query_until('postgres', q{SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep'}) or die 'no build';
+resume();
+is($session->outcome, '00000', 'the build is not taken for a reader that waits for apply') or diag($session->error);
+$session->run('ROLLBACK');
 
 # ---- pruning_and_filter_share_a_snapshot
 $node->sql(qq{

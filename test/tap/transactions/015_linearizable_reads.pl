@@ -150,6 +150,7 @@ my @forms = (
 foreach my $form (@forms)
 {
 	my $session = WaitingSession->new($follower);
+	$session->run('SET default_transaction_deferrable = on');    # also wait for longer than a second
 	$session->run($form->{setup}) if $form->{setup};
 	$cluster->wait_applied($follower);
 	stop_applying();

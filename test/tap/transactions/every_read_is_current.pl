@@ -1,7 +1,8 @@
 # Tier: check; starts early
 # P4: each way in which PostgreSQL can read a table sees a commit that another node has just
 # acknowledged, and gets no error.  All ways run at once, on a follower that has not applied the
-# commit, in both set-ups, at each isolation level, and with and without a lease.
+# commit, in both set-ups, at each isolation level, and with and without a lease.  Beside marked tables,
+# a way that stops waiting because it looks like local work may get 40001, but never an old row.
 use strict;
 use warnings;
 use FindBin;
@@ -10,6 +11,7 @@ use DirectQuery;
 use IO::Select;
 use QuorumCluster;
 use Test::More;
+use Time::HiRes qw(sleep);
 use WireClient;
 
 my $read = 'SELECT n FROM t';
@@ -227,14 +229,15 @@ my $latest = 70_000;
 
 sub read_in_all_ways
 {
-	my ($cluster, $node, $level, $label) = @_;
+	my ($cluster, $node, $level, $label, $lags_long) = @_;
+	my $deferrable = $lags_long || $cluster->is_whole_server ? 'off' : 'on';    # a busy machine can make any lag long
 	my @readers = map { { name => $_->[0], request => $_->[1], @$_[ 2 .. $#$_ ] } } @ways;
 	@readers = grep { !$_->{writes} } @readers if $cluster->is_whole_server;
 	$latest++;
 	foreach my $reader (@readers)
 	{
 		$reader->{client} = WireClient->new($node);
-		$reader->{client}->value("SET default_transaction_isolation = '$level'");
+		$reader->{client}->value("SET default_transaction_isolation = '$level'; SET default_transaction_deferrable = $deferrable");
 		$reader->{client}->value($reader->{before} =~ s/LATEST/$latest/gr) if $reader->{before};
 	}
 
@@ -245,19 +248,35 @@ sub read_in_all_ways
 	foreach my $reader (@readers)
 	{
 		my ($client, $request) = @$reader{qw(client request)};
+
+		# That transaction would wait for all the others to end.
+		$request =~ s/ READ ONLY// if !ref $request && $deferrable eq 'on' && $level eq 'serializable';
 		ref $request ? $request->($client, $latest) : $client->ask("/* LATEST */ $request" =~ s/LATEST/$latest/gr);
 	}
 	wait_until_waiting_or_done($node, map { $_->{client} } @readers);
+	sleep(1.5) if $lags_long;    # longer than local work waits
 	kill('CONT', $apply);
 
+	my $failures = 0;
 	foreach my $reader (@readers)
 	{
 		my $result = result_of($reader->{client});
-		$result = $node->sql("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$result'; $read")
-		  if $reader->{exports};
-		like($result, qr/\A(?!ERROR).*\b$latest\b/s, "$label, $level: $reader->{name}");
+		if ($reader->{exports})
+		{
+			my $importer = WireClient->new($node);
+			$importer->ask("BEGIN ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT '$result'; $read");
+			$result = result_of($importer);
+			$importer->send('X')->close;
+		}
 		$reader->{client}->send('X')->close;
+		if ($lags_long && $result =~ /^ERROR:  40001/)
+		{
+			$failures++;
+			next;
+		}
+		like($result, qr/\A(?!ERROR).*\b$latest\b/s, "$label, $level: $reader->{name}");
 	}
+	ok($failures, "$label, $level: $failures ways stopped waiting, and failed") if $lags_long;
 	return;
 }
 
@@ -325,6 +344,10 @@ foreach my $setup ('tables', 'server')
 	{
 		plan_during_migration($cluster, $node);
 		write_on_busy_primary($leader);
+	}
+	else
+	{
+		read_in_all_ways($cluster, $node, $_, 'tables, long lag', 1) foreach 'read committed', 'repeatable read';
 	}
 	$cluster->cleanup;
 }
