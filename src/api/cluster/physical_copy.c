@@ -333,7 +333,6 @@ ask_for_log_state(PeerConnection *leader, uint64 index)
 		if (CopyErrorData()->sqlerrcode != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
 			PG_RE_THROW();
 		FlushErrorState();
-		(void) peer_has_answered(leader, deadline_in_ms(PEER_QUERY_TIMEOUT_MS));	/* to use it again */
 	}
 	PG_END_TRY();
 	if (answer == NULL)

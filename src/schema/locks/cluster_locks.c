@@ -5,8 +5,10 @@
  * On each other node, a session takes the locks for us (held_tables.c). Its connection is kept for
  * the whole transaction (transaction/remote/held_peers.h).
  *
- * Logins and the nodes' schema change locks come first, because they block no user of the tables.
- * Then the tables are locked on all nodes at once, which takes one round trip.
+ * Logins come first, because they block no user of the tables. A transaction's first statement then
+ * tries all its locks on all nodes in one round trip, and gives them back unless each is granted almost
+ * at once. Otherwise it takes the nodes' schema change locks one by one, which block no user either,
+ * and then the tables on all nodes at once.
  *
  * Schema change locks are taken in the order of the nodes' IDs, so of two schema changes one normally
  * waits for the other before it has got past its own node. But one may lack the lock of a node that
@@ -44,7 +46,10 @@
 
 #define ATTEMPTS 2
 #define LATER_NODE_WAIT_MS 2000
+#define TRIAL_WAIT_MS 50		/* for each lock; users of the table queue behind us meanwhile */
+#define TRIAL_CATCH_UP_MS 1000
 #define NO_TABLES "{}"
+#define HOLD_TABLES_SQL "SELECT quorum.hold_tables($1, $2, $3, $4)"
 
 static LocalTransactionId held_in = InvalidLocalTransactionId;
 
@@ -86,20 +91,27 @@ describe_tables(const List *tables, bool only_waits, bool with_dependents)
 																 TYPALIGN_INT)));
 }
 
+static const char **
+hold_parameters(const char *tables, int timeout_ms)
+{
+	const char **parameters = palloc(4 * sizeof(char *));
+
+	parameters[0] = psprintf("%u", QuorumShmem->identity.node_id);
+
+	/* A member needs to catch up with this node only to look up the names of tables. */
+	parameters[1] = psprintf(UINT64_FORMAT, strcmp(tables, NO_TABLES) != 0 ? turn_applied_index() : 0);
+	parameters[2] = tables;
+	parameters[3] = psprintf("%d", timeout_ms);
+	return parameters;
+}
+
 /* Calls quorum.hold_tables() on the connected members. */
 static void
-call_hold_tables(const List *calls, const char *tables, int timeout_ms)
+call_hold_tables(const List *calls, const char *tables, int timeout_ms, bool is_trial)
 {
-	/* A member needs to catch up with this node only to look up the names of tables. */
-	uint64		applied = strcmp(tables, NO_TABLES) != 0 ? turn_applied_index() : 0;
-	const char *parameters[4] = {
-		psprintf("%u", QuorumShmem->identity.node_id), psprintf(UINT64_FORMAT, applied),
-		tables, psprintf("%d", timeout_ms)
-	};
-
 	if (calls != NIL)
 		remote_waits_announce();
-	held_peers_ask(calls, "SELECT quorum.hold_tables($1, $2, $3, $4)", lengthof(parameters), parameters);
+	held_peers_ask(calls, is_trial, HOLD_TABLES_SQL, 4, hold_parameters(tables, timeout_ms));
 }
 
 /* Returns whether the member has taken the locks, and raises *index to its chosen index at that time. */
@@ -132,7 +144,7 @@ lock_on_other(PeerCall *call, int timeout_ms, uint64 *index)
 	for (int attempt = 0; attempt < ATTEMPTS && call->answer == NULL; attempt++)
 	{
 		held_peers_open(list_make1(call), false);
-		call_hold_tables(list_make1(call), NO_TABLES, timeout_ms);
+		call_hold_tables(list_make1(call), NO_TABLES, timeout_ms, false);
 	}
 	*held_peer_has_schema_lock(call->member) = read_answer(call, index);
 }
@@ -217,7 +229,7 @@ lock_tables_at_once(const List *calls, const char *tables, uint64 *index)
 	foreach(cell, calls)
 		if (*held_peer_has_schema_lock(((PeerCall *) lfirst(cell))->member))
 			locked = lappend(locked, lfirst(cell));
-	call_hold_tables(locked, tables, LockTimeout);
+	call_hold_tables(locked, tables, LockTimeout, false);
 	foreach(cell, locked)
 	{
 		(void) read_answer(lfirst(cell), index);
@@ -268,22 +280,82 @@ lock_everywhere(const char *tables)
 	catch_up(index);
 }
 
+/*
+ * Tries to take all locks in one round trip. This cannot deadlock: the only long wait is for this node's
+ * schema change lock, and no other cluster lock is held then.
+ */
+static bool
+try_everywhere(const List *tables, bool with_dependents)
+{
+	List	   *calls = other_data_nodes();
+	List	   *reached = NIL;
+	uint64		index = 0;
+	bool		is_granted = true;
+	ListCell   *cell;
+
+	held_peers_open(calls, false);
+	replicated_schemas_lock_ddl(RowExclusiveLock);
+	foreach(cell, calls)
+	{
+		PeerCall   *call = lfirst(cell);
+
+		if (call->peer == NULL)
+			continue;
+		reached = lappend(reached, call);
+		if (with_dependents && tables != NIL)
+			peer_send_command(call->peer, HOLD_TABLES_SQL, 4, hold_parameters(describe_tables(tables, true, true), TRIAL_WAIT_MS));
+	}
+	call_hold_tables(reached, describe_tables(tables, false, false), TRIAL_WAIT_MS, true);
+	foreach(cell, reached)
+		is_granted &= ((PeerCall *) lfirst(cell))->answer != NULL;
+	foreach(cell, is_granted ? calls : NIL)
+		*held_peer_has_schema_lock(((PeerCall *) lfirst(cell))->member) = read_answer(lfirst(cell), &index);
+
+	/* A node that lags must not catch up while it keeps the tables locked. */
+	if (is_granted && read_wait_until_applied(index, TRIAL_CATCH_UP_MS))
+		return true;
+	held_peers_roll_back(reached);
+	replicated_schemas_unlock_ddl(RowExclusiveLock);
+	return false;
+}
+
+static void
+take(const List *tables, bool awaits_holders, bool with_dependents)
+{
+	gate_check_may_write();
+
+	/* A failed trial rolls back the transactions on the other nodes, so they must hold nothing yet. */
+	if (cluster_locks_are_held() || held_peers_exist() || !try_everywhere(tables, with_dependents))
+	{
+		/* A transaction that already blocks others saves the round trip, and waits in the queue. */
+		if (awaits_holders && (!cluster_locks_are_held() || with_dependents))
+			cluster_locks_await_holders(tables, with_dependents);
+
+		/* A later statement of the transaction contacts the other nodes only if it has tables to lock. */
+		if (!cluster_locks_are_held() || tables != NIL)
+			lock_everywhere(describe_tables(tables, false, false));
+	}
+	capture_note_schema_change();
+	held_in = LOCAL_XID(MyProc);
+}
+
 void
 cluster_locks_take(const List *tables)
 {
 	/* In single-primary mode no other node has writers, so the local lock is enough. */
-	if (!writer_is_multi_primary())
-	{
+	if (writer_is_multi_primary())
+		take(tables, false, false);
+	else
 		replicated_schemas_lock_ddl(RowExclusiveLock);
-		return;
-	}
-	gate_check_may_write();
+}
 
-	/* A later statement of the transaction contacts the other nodes only if it has tables to lock. */
-	if (!cluster_locks_are_held() || tables != NIL)
-		lock_everywhere(describe_tables(tables, false, false));
-	capture_note_schema_change();
-	held_in = LOCAL_XID(MyProc);
+void
+cluster_locks_take_after_holders(const List *tables, bool with_dependents)
+{
+	if (writer_is_multi_primary())
+		take(tables, true, with_dependents);
+	else
+		cluster_locks_await_holders(tables, with_dependents);
 }
 
 void
@@ -297,5 +369,5 @@ cluster_locks_await_holders(const List *tables, bool with_dependents)
 	/* On a node that does not answer, apply aborts them after the grace period. */
 	calls = other_data_nodes();
 	held_peers_open(calls, false);
-	call_hold_tables(calls, describe_tables(tables, true, with_dependents), LockTimeout);
+	call_hold_tables(calls, describe_tables(tables, true, with_dependents), LockTimeout, false);
 }

@@ -34,6 +34,9 @@ extern void cluster_locks_take(const List *tables);
  */
 extern void cluster_locks_await_holders(const List *tables, bool with_dependents);
 
+/* Both, so that no user queues for long behind a lock that is not granted yet. In single-primary mode it only waits. */
+extern void cluster_locks_take_after_holders(const List *tables, bool with_dependents);
+
 /* Has this transaction already taken cluster locks in multi-primary mode? */
 extern bool cluster_locks_are_held(void);
 

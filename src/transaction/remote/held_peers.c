@@ -32,18 +32,13 @@
 #define TIMEOUT_MS 1000
 #define CACHE_MS 1000
 
-/* Timeouts are disabled, since the local transaction may take arbitrarily long. */
-#define BEGIN_SQL "BEGIN ISOLATION LEVEL READ COMMITTED, READ WRITE;" \
-	" SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings WHERE name IN" \
-	" ('idle_in_transaction_session_timeout', 'statement_timeout', 'transaction_timeout'," \
-	" 'client_connection_check_interval')"
-
 typedef struct HeldPeer
 {
 	uint32		node_id;		/* 0: free */
 	MemoryContext context;		/* of the connection */
 	PeerConnection *connection; /* NULL if not connected */
 	bool		has_schema_lock;
+	bool		is_beginning;	/* BEGIN was sent, and its answer comes with that of the first query */
 	bool		is_cached;		/* kept from an earlier transaction, and idle */
 	volatile int socket;		/* while cached; -1 after it was shut down */
 } HeldPeer;
@@ -77,26 +72,42 @@ begin_login(HeldPeer *peer, const MemberState *member)
 	MemoryContextSwitchTo(old_context);
 }
 
+/* Timeouts are disabled, since the local transaction may take arbitrarily long. */
+static void
+begin_transaction(HeldPeer *peer)
+{
+	peer_send_command(peer->connection, "BEGIN ISOLATION LEVEL READ COMMITTED, READ WRITE", 0, NULL);
+	peer_send_command(peer->connection,
+					  "SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings WHERE name IN"
+					  " ('idle_in_transaction_session_timeout', 'statement_timeout', 'transaction_timeout',"
+					  " 'client_connection_check_interval')", 0, NULL);
+	peer->is_beginning = true;
+	peer->has_schema_lock = false;
+}
+
 /* Sets call->answer, or clears call->peer; see held_peers_ask(). */
 static void
-receive_answer(PeerCall *call, PeerResult *(*receive) (PeerConnection *peer))
+receive_answer(PeerCall *call, bool is_trial)
 {
 	MemoryContext context = CurrentMemoryContext;
 
 	PG_TRY();
 	{
-		call->answer = call->peer != NULL ? receive(call->peer) : NULL;
+		call->answer = call->peer != NULL ? peer_receive_patiently(call->peer) : NULL;
 	}
 	PG_CATCH();
 	{
+		int			sqlstate = geterrcode();
+
 		/* A missing node does no harm, but a lock timeout or a cancel must fail the statement. */
-		if (geterrcode() != ERRCODE_CONNECTION_FAILURE && geterrcode() != ERRCODE_ADMIN_SHUTDOWN &&
-			geterrcode() != ERRCODE_UNDEFINED_FUNCTION && geterrcode() != ERRCODE_UNDEFINED_SCHEMA)
+		if (sqlstate == ERRCODE_CONNECTION_FAILURE || sqlstate == ERRCODE_ADMIN_SHUTDOWN ||
+			sqlstate == ERRCODE_UNDEFINED_FUNCTION || sqlstate == ERRCODE_UNDEFINED_SCHEMA)
+			call->peer = NULL;
+		else if (!is_trial || (sqlstate != ERRCODE_LOCK_NOT_AVAILABLE && sqlstate != ERRCODE_T_R_DEADLOCK_DETECTED))
 			PG_RE_THROW();
 		MemoryContextSwitchTo(context);
 		FlushErrorState();
 		call->answer = NULL;
-		call->peer = NULL;
 	}
 	PG_END_TRY();
 }
@@ -133,7 +144,6 @@ static bool
 reuse_connection(HeldPeer *peer)
 {
 	peer->is_cached = false;	/* from here on, the timer leaves it alone */
-	peer->has_schema_lock = false;
 	return peer->socket >= 0 && peer_is_idle(peer->connection);
 }
 
@@ -249,15 +259,18 @@ held_peers_open(const List *calls, bool dials_unknown)
 		if (call->why_not != NULL ||
 			(dials_unknown ? member_has_fallen_silent(member) : known_node_is_lost(member->node_id)))
 			continue;
-		if (peer->connection == NULL ||
-			!(peer->is_cached ? reuse_connection(peer) : peer_is_in_transaction(peer->connection)))
+		if (!peer->is_cached && peer->connection != NULL && (peer->is_beginning || peer_is_in_transaction(peer->connection)))
+		{
+			call->peer = peer->connection;
+			continue;
+		}
+		if (!peer->is_cached || !reuse_connection(peer))
 		{
 			begin_login(peer, member);
 			logins = lappend(logins, peer->connection);
 		}
 		call->peer = peer->connection;
-		if (!peer_is_in_transaction(call->peer))
-			beginning = lappend(beginning, call);
+		beginning = lappend(beginning, call);
 	}
 	if (logins != NIL)
 		peer_await_logins(logins, PEER_CONNECT_TIMEOUT_MS);
@@ -267,19 +280,17 @@ held_peers_open(const List *calls, bool dials_unknown)
 
 		call->why_not = peer_login_failure(call->peer, PEER_CONNECT_TIMEOUT_MS);
 		if (call->why_not == NULL)
-			peer_send_last(call->peer, BEGIN_SQL);
+			begin_transaction(slot_of(call->member->node_id));
 		else
 		{
 			close_peer(slot_of(call->member->node_id));
 			call->peer = NULL;
 		}
 	}
-	foreach(cell, beginning)
-		receive_answer(lfirst(cell), peer_receive);
 }
 
-void
-held_peers_ask(const List *calls, const char *sql, int parameter_count, const char *const *parameters)
+static void
+send_to_all(const List *calls, const char *sql, int parameter_count, const char *const *parameters)
 {
 	ListCell   *cell;
 
@@ -287,12 +298,43 @@ held_peers_ask(const List *calls, const char *sql, int parameter_count, const ch
 	{
 		PeerCall   *call = lfirst(cell);
 
-		if (call->peer == NULL || known_node_is_lost(call->member->node_id) ||
-			!peer_send(call->peer, sql, parameter_count, parameters))
-			call->peer = NULL;
+		if (call->peer == NULL)
+			continue;
+		slot_of(call->member->node_id)->is_beginning = false;
+		peer_send(call->peer, sql, parameter_count, parameters);
 	}
+}
+
+void
+held_peers_ask(const List *calls, bool is_trial, const char *sql, int parameter_count, const char *const *parameters)
+{
+	ListCell   *cell;
+
 	foreach(cell, calls)
-		receive_answer(lfirst(cell), peer_receive_patiently);
+		if (known_node_is_lost(((PeerCall *) lfirst(cell))->member->node_id))
+			((PeerCall *) lfirst(cell))->peer = NULL;
+	send_to_all(calls, sql, parameter_count, parameters);
+	foreach(cell, calls)
+		receive_answer(lfirst(cell), is_trial);
+}
+
+void
+held_peers_roll_back(const List *calls)
+{
+	ListCell   *cell;
+
+	foreach(cell, calls)
+	{
+		PeerCall   *call = lfirst(cell);
+
+		if (call->peer == NULL)
+			close_peer(slot_of(call->member->node_id));
+		else
+		{
+			peer_send_command(call->peer, "ROLLBACK", 0, NULL);
+			begin_transaction(slot_of(call->member->node_id));
+		}
+	}
 }
 
 void
@@ -301,10 +343,7 @@ held_peers_query(const List *calls, PeerResult *(*receive) (PeerConnection *peer
 {
 	ListCell   *cell;
 
-	/* If a query cannot be sent, the wait for its answer reports the lost connection. */
-	foreach(cell, calls)
-		if (((PeerCall *) lfirst(cell))->peer != NULL)
-			(void) peer_send(((PeerCall *) lfirst(cell))->peer, sql, parameter_count, parameters);
+	send_to_all(calls, sql, parameter_count, parameters);
 	foreach(cell, calls)
 		if (((PeerCall *) lfirst(cell))->peer != NULL)
 			((PeerCall *) lfirst(cell))->answer = receive(((PeerCall *) lfirst(cell))->peer);

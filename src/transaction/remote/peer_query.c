@@ -8,6 +8,8 @@
  * Invariants
  *	 1. Each wait is on the socket, the latch, the postmaster's death and a deadline.
  *	 2. A PGconn is freed with the memory context that it was made in, and its file descriptor is accounted for until then.
+ *	 3. A connection is in libpq's pipeline mode while it awaits an answer to peer_send() and its variants.  Each query
+ *		has its own synchronization point, so the other server treats it as if it had come alone.
  *
  * Takes no locks.
  */
@@ -42,6 +44,15 @@
 #include "transaction/remote/peer_address.h"
 #include "transaction/remote/peer_query.h"
 
+/* A query that was sent, and whose answer nobody has taken yet. */
+typedef struct SentQuery
+{
+	char	   *key;			/* see key_of(); NULL unless it was sent ahead */
+	bool		is_command;		/* nobody will take the answer */
+	bool		is_answered;
+	PGresult   *result;
+} SentQuery;
+
 struct PeerConnection
 {
 	PGconn	   *conn;			/* NULL once closed */
@@ -51,6 +62,8 @@ struct PeerConnection
 	char	   *lookup_failure; /* why its host has no address, or NULL */
 	bool		was_accepted;	/* something listens at the address */
 	char	   *copied;			/* libpq's buffer with the message that was returned last, or NULL */
+	List	   *sent;			/* SentQuery, oldest first */
+	bool		has_failed;		/* one of them could not be sent */
 	MemoryContextCallback on_reset;
 };
 
@@ -65,8 +78,13 @@ ignore_notice(void *argument, const char *message)
 void
 peer_close(PeerConnection *peer)
 {
+	ListCell   *cell;
+
 	if (peer->conn == NULL)
 		return;
+	foreach(cell, peer->sent)
+		PQclear(((SentQuery *) lfirst(cell))->result);
+	peer->sent = NIL;
 	PQfreemem(peer->copied);
 	peer->copied = NULL;
 	PQfinish(peer->conn);
@@ -498,7 +516,7 @@ next_result(PeerConnection *peer, Deadline deadline)
 {
 	while (PQisBusy(peer->conn))
 	{
-		if (!wait_for_socket(peer, WL_SOCKET_READABLE, deadline))
+		if (!wait_for_socket(peer, WL_SOCKET_READABLE | (PQflush(peer->conn) > 0 ? WL_SOCKET_WRITEABLE : 0), deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
 					 errmsg("%s did not answer within %d seconds", peer->target, peer->query_timeout_ms / 1000)));
@@ -508,40 +526,147 @@ next_result(PeerConnection *peer, Deadline deadline)
 	return PQgetResult(peer->conn);
 }
 
-PeerResult *
-peer_receive(PeerConnection *peer)
+static bool
+is_failure(const PGresult *result)
+{
+	return PQresultStatus(result) != PGRES_TUPLES_OK && PQresultStatus(result) != PGRES_COMMAND_OK;
+}
+
+/* Reads up to the query's synchronization point. */
+static void
+read_answer(PeerConnection *peer, SentQuery *query)
 {
 	Deadline	deadline = deadline_in_ms(peer->query_timeout_ms);
-	PeerResult *answer = NULL;
-	PGresult   *result;
 
-	while ((result = next_result(peer, deadline)) != NULL)
+	while (!query->is_answered)
 	{
-		ExecStatusType status = PQresultStatus(result);
+		PGresult   *result = peer->has_failed ? NULL : next_result(peer, deadline);
+		const char *severity = PQresultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED);
 
-		if (status != PGRES_TUPLES_OK && status != PGRES_COMMAND_OK)
-			raise_remote_error(peer, result);
-		if (answer == NULL)
-			answer = copy_result(result);
-		PQclear(result);
+		if (result == NULL && (peer->has_failed || PQstatus(peer->conn) == CONNECTION_BAD))
+			raise_lost_connection(peer);
+		if (result == NULL)
+			continue;
+		if (PQresultStatus(result) == PGRES_PIPELINE_SYNC)
+		{
+			PQclear(result);
+			query->is_answered = true;
+		}
+		else if (is_failure(result) && (severity == NULL || strcmp(severity, "ERROR") != 0))
+			raise_remote_error(peer, result);	/* the session has ended */
+		else
+		{
+			PQclear(query->result); /* the commit can fail after the statement has returned its rows */
+			query->result = result;
+		}
 	}
-	if (answer == NULL)
-		raise_lost_connection(peer);
+}
+
+/* Waits for that answer and removes it.  The failure of an earlier command takes its place. */
+static PeerResult *
+take_answer(PeerConnection *peer, SentQuery *wanted)
+{
+	PGresult   *result = NULL;
+	PeerResult *answer;
+	ListCell   *cell;
+
+	foreach(cell, peer->sent)
+	{
+		read_answer(peer, lfirst(cell));
+		if (lfirst(cell) == wanted)
+			break;
+	}
+	foreach(cell, peer->sent)
+	{
+		SentQuery  *query = lfirst(cell);
+		bool		is_wanted = query == wanted;
+
+		if (!is_wanted && !query->is_command)
+			continue;
+		if (result == NULL && (is_wanted || is_failure(query->result)))
+			result = query->result;
+		else
+			PQclear(query->result);
+		peer->sent = foreach_delete_current(peer->sent, cell);
+		pfree(query);
+		if (is_wanted)
+			break;
+	}
+	if (peer->sent == NIL || ((SentQuery *) llast(peer->sent))->is_answered)
+		(void) PQexitPipelineMode(peer->conn);
+	if (is_failure(result))
+		raise_remote_error(peer, result);
+	answer = copy_result(result);
+	PQclear(result);
 	return answer;
 }
 
-bool
+PeerResult *
+peer_receive(PeerConnection *peer)
+{
+	return take_answer(peer, llast(peer->sent));
+}
+
+/* A text that identifies a query with its parameters.  These come first, because they differ most. */
+static char *
+key_of(const char *sql, int parameter_count, const char *const *parameters)
+{
+	StringInfoData key;
+
+	initStringInfo(&key);
+	for (int i = 0; i < parameter_count; i++)
+		appendStringInfo(&key, "%s,", parameters[i] != NULL ? quote_literal_cstr(parameters[i]) : "");
+	appendStringInfoString(&key, sql);
+	return key.data;
+}
+
+static SentQuery *
+send_query(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+{
+	MemoryContext old_context = MemoryContextSwitchTo(GetMemoryChunkContext(peer));
+	SentQuery  *query = palloc0(sizeof(SentQuery));
+
+	peer->sent = lappend(peer->sent, query);
+	MemoryContextSwitchTo(old_context);
+
+	/* After a failure the answers would no longer match the queries, so the wait for them must fail too. */
+	if (PQsetnonblocking(peer->conn, true) != 0 || !PQenterPipelineMode(peer->conn) ||
+		!PQsendQueryParams(peer->conn, sql, parameter_count, NULL, parameters, NULL, NULL, 0) ||
+		!PQpipelineSync(peer->conn))
+		peer->has_failed = true;
+	return query;
+}
+
+void
 peer_send(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
 {
-	return PQsendQueryParams(peer->conn, sql, parameter_count, NULL, parameters, NULL, NULL, 0);
+	(void) send_query(peer, sql, parameter_count, parameters);
+}
+
+void
+peer_send_command(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+{
+	send_query(peer, sql, parameter_count, parameters)->is_command = true;
+}
+
+void
+peer_send_ahead(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
+{
+	char	   *key = MemoryContextStrdup(GetMemoryChunkContext(peer), key_of(sql, parameter_count, parameters));
+
+	send_query(peer, sql, parameter_count, parameters)->key = key;
 }
 
 PeerResult *
 peer_query(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
 {
-	if (!peer_send(peer, sql, parameter_count, parameters))
-		raise_lost_connection(peer);
-	return peer_receive(peer);
+	const char *key = peer->sent != NIL ? key_of(sql, parameter_count, parameters) : NULL;
+	ListCell   *cell;
+
+	foreach(cell, peer->sent)
+		if (((SentQuery *) lfirst(cell))->key != NULL && strcmp(((SentQuery *) lfirst(cell))->key, key) == 0)
+			return take_answer(peer, lfirst(cell));
+	return take_answer(peer, send_query(peer, sql, parameter_count, parameters));
 }
 
 /* A server that is cut off in silence leaves the connection open. */
@@ -583,8 +708,7 @@ peer_receive_patiently(PeerConnection *peer)
 PeerResult *
 peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters)
 {
-	if (!peer_send(peer, sql, parameter_count, parameters))
-		raise_lost_connection(peer);
+	peer_send(peer, sql, parameter_count, parameters);
 	return peer_receive_patiently(peer);
 }
 
@@ -593,20 +717,21 @@ peer_copy_begin(PeerConnection *peer, const char *sql)
 {
 	Deadline	deadline = deadline_in_ms(PEER_QUERY_TIMEOUT_MS);
 	PGresult   *result;
-	ExecStatusType status;
 
+	/* COPY does not work in a pipeline. */
+	if (peer->sent != NIL)
+		(void) take_answer(peer, llast(peer->sent));
 	if (!PQsendQuery(peer->conn, sql))
 		raise_lost_connection(peer);
 	result = next_result(peer, deadline);
 	if (result == NULL)
 		raise_lost_connection(peer);
-	status = PQresultStatus(result);
-	if (status == PGRES_COPY_OUT)
+	if (PQresultStatus(result) == PGRES_COPY_OUT)
 	{
 		PQclear(result);
 		return;
 	}
-	if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
+	if (is_failure(result))
 		raise_remote_error(peer, result);
 	PQclear(result);
 	ereport(ERROR,
@@ -622,9 +747,7 @@ finish_copy(PeerConnection *peer, Deadline deadline)
 
 	while ((result = next_result(peer, deadline)) != NULL)
 	{
-		ExecStatusType status = PQresultStatus(result);
-
-		if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
+		if (is_failure(result))
 			raise_remote_error(peer, result);
 		PQclear(result);
 	}

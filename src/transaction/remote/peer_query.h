@@ -74,10 +74,19 @@ extern PeerResult *peer_query(PeerConnection *peer, const char *sql, int paramet
 /* The same for one that waits there for others, as long as these take: without a limit, but for a peer that is lost. */
 extern PeerResult *peer_query_patiently(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
 
-/* These two in steps, for several servers at once.  peer_send() returns false if the connection is lost. */
-extern bool peer_send(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
+/* These two in steps, for several servers at once.  A lost connection is reported by the second step. */
+extern void peer_send(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
 extern PeerResult *peer_receive(PeerConnection *peer);
 extern PeerResult *peer_receive_patiently(PeerConnection *peer);
+
+/* Sends a statement without waiting.  If it fails, the next query raises that error. */
+extern void peer_send_command(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
+
+/*
+ * Sends a query without waiting, so that many share one round trip.  The next peer_query() with the same text and
+ * parameters returns its answer or raises its error, however old that is by then.  It need not be asked for.
+ */
+extern void peer_send_ahead(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
 
 /*
  * From now on this process's waits end as if they had timed out once the condition holds.  Whoever

@@ -82,7 +82,7 @@ foreach my $pair (
 	wait_for_blocked($n1, 1);
 	my $first = begin_on($n2, 'CREATE TABLE first ()')->ask('ANALYZE a; COMMIT');
 	my $second = begin_on($n3, 'INSERT INTO a VALUES (2)')->ask('CREATE TABLE second (); COMMIT');
-	wait_for_blocked($n2, 2);
+	wait_for_blocked($_, 1) foreach $n2, $n3;
 	all_end('a cycle through two migrations', $writer, $build, $first, $second);
 }
 
