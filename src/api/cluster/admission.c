@@ -83,14 +83,17 @@ find_predecessor(const NodeStatus *status, const char *node_name, const char *co
 static void
 check_joiner(const char *node_name, const char *conninfo, const char *instance_id, int *log_format)
 {
+	static const char status_query[] =
+		"SELECT node_name, pg_catalog.current_setting('quorum.newest_log_format', true) FROM quorum.status";
 	char	   *target = psprintf("the joining node \"%s\"", node_name);
-	PeerConnection *peer;
+	PeerConnection *peer = peer_connect(conninfo, NULL, target, NULL);
 	PeerResult *status;
 	const char *newest;
 
-	check_leads_to_instance(conninfo, target, instance_id);
-	peer = peer_connect(conninfo, NULL, target, NULL);
-	status = peer_query(peer, "SELECT node_name, pg_catalog.current_setting('quorum.newest_log_format', true) FROM quorum.status", 0, NULL);
+	peer_send_ahead(peer, status_query, 0, NULL);
+	check_same_values_ahead(peer);
+	check_is_instance(peer, target, instance_id);
+	status = peer_query(peer, status_query, 0, NULL);
 	check_same_values(peer, target, true);
 	peer_close(peer);
 	if (status->row_count != 1 || status->rows[0][0] != NULL)

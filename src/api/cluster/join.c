@@ -71,6 +71,7 @@ typedef struct Wishes
 	bool		overwrite;
 	bool		as_witness;
 	bool		replaces;		/* in the place of the member of its name; see predecessor.h */
+	const List *checked_links;	/* see join_check_links() */
 } Wishes;
 
 /* What the node begins with, besides its identity. */
@@ -94,6 +95,8 @@ typedef struct Start
  * the log from before that copy.
  */
 
+static const char adoption_query[] = "SELECT after_index FROM quorum.adoption";
+
 static uint64
 ask_number(PeerConnection *leader, const char *query)
 {
@@ -106,7 +109,7 @@ ask_number(PeerConnection *leader, const char *query)
 static uint64
 adoption_index_of(PeerConnection *leader)
 {
-	return ask_number(leader, "SELECT after_index FROM quorum.adoption");
+	return ask_number(leader, adoption_query);
 }
 
 /* After them.  Makes the node begin with a logical copy if its tables are not past that index. */
@@ -137,13 +140,18 @@ refuse_new_adoption(PeerConnection *leader, uint64 adoption_index)
 
 /* ---- asking ---- */
 
-PeerConnection *
-connect_to_member(const char *via)
+/* Sends `query` ahead, unless that is NULL. */
+static PeerConnection *
+connect_and_ask(const char *via, const char *query)
 {
+	static const char member_query[] = "SELECT FROM quorum.status WHERE node_name IS NOT NULL";
 	PeerConnection *peer = peer_connect(via, NULL, "the node specified by \"via\"", NULL);
 
+	peer_send_ahead(peer, member_query, 0, NULL);
+	if (query != NULL)
+		peer_send_ahead(peer, query, 0, NULL);
 	check_is_quorum_node(peer, "the node specified by \"via\"", "quorum_admin");
-	if (peer_query(peer, "SELECT FROM quorum.status WHERE node_name IS NOT NULL", 0, NULL)->row_count == 0)
+	if (peer_query(peer, member_query, 0, NULL)->row_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("node specified by \"via\" is not a member of a cluster"),
@@ -152,20 +160,25 @@ connect_to_member(const char *via)
 	return peer;
 }
 
+PeerConnection *
+connect_to_member(const char *via)
+{
+	return connect_and_ask(via, NULL);
+}
+
 /*
  * A connection to the leader: the one that `via` gives, or on from there, as the same role.
  */
 PeerConnection *
 connect_to_leader(const char *via)
 {
-	PeerConnection *peer = connect_to_member(via);
+	static const char query[] = "SELECT s.node_name, s.role, n.node_name, n.conninfo "
+		"FROM quorum.status AS s LEFT JOIN quorum.nodes AS n ON n.is_leader";
+	PeerConnection *peer = connect_and_ask(via, query);
+	PeerResult *status = peer_query(peer, query, 0, NULL);
 	PeerConnection *leader;
-	PeerResult *status;
 	char	   *target;
 
-	status = peer_query(peer,
-						"SELECT s.node_name, s.role, n.node_name, n.conninfo "
-						"FROM quorum.status AS s LEFT JOIN quorum.nodes AS n ON n.is_leader", 0, NULL);
 	if (status->rows[0][1] != NULL && strcmp(status->rows[0][1], "leader") == 0)
 		return peer;
 	if (status->rows[0][3] == NULL)
@@ -218,13 +231,15 @@ static void
 ask_for_membership(PeerConnection *leader, IdentityFile *identity, const Wishes *wishes, const Start *start)
 {
 	const char *parameters[3] = {identity->node_name, identity->conninfo, own_instance_id()};
-	PeerResult *answer = peer_query(leader,
-									psprintf("SELECT cluster_id, node_id, config_slot, pg_catalog.encode(config, 'hex') FROM quorum.%s($1, $2, $3%s)",
-											 wishes->as_witness ? "request_witness" : "request_membership", wishes->as_voter ? "" : ", false"),
-									3, parameters);
+	const char *request = psprintf("SELECT cluster_id, node_id, config_slot, pg_catalog.encode(config, 'hex') FROM quorum.%s($1, $2, $3%s)",
+								   wishes->as_witness ? "request_witness" : "request_membership", wishes->as_voter ? "" : ", false");
 	MemberConfig *config = palloc(sizeof(MemberConfig));
+	PeerResult *answer;
 	const char *hex;
 
+	peer_send_ahead(leader, request, 3, parameters);
+	peer_send_ahead(leader, adoption_query, 0, NULL);	/* for refuse_new_adoption() */
+	answer = peer_query(leader, request, 3, parameters);
 	if (answer->row_count != 1 || answer->rows[0][3] == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
@@ -275,10 +290,18 @@ static void
 ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
 	PeerConnection *leader = connect_to_leader(via);
-	uint64		adoption_index = adoption_index_of(leader);
-	bool		replays_log = check_and_plan(leader, identity->node_name, wishes, adoption_index, start);
+	uint64		adoption_index;
+	bool		replays_log;
 
-	join_check_links(leader, identity->node_name, identity->conninfo, wishes->as_voter ? LINKS_TO_VOTERS : LINKS_TO_LEADER);
+	peer_send_ahead(leader, adoption_query, 0, NULL);
+	if (!wishes->as_witness)
+		check_before_join_ahead(leader);
+	if (wishes->checked_links != NIL)	/* the checks may take long, but that caller asks once more */
+		join_check_links_ahead(leader, identity->node_name, identity->conninfo);
+	adoption_index = adoption_index_of(leader);
+	replays_log = check_and_plan(leader, identity->node_name, wishes, adoption_index, start);
+	(void) join_check_links(leader, identity->node_name, identity->conninfo,
+							wishes->as_voter ? LINKS_TO_VOTERS : LINKS_TO_LEADER, wishes->checked_links);
 	if (replays_log && !start->has_advanced_sequences)
 	{
 		physical_copy_advance_sequences();
@@ -555,15 +578,15 @@ join_and_report(const char *node_name, const char *conninfo, const char *via, co
 }
 
 void
-join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite)
+join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite, const List *checked_links)
 {
-	join_as(node_name, conninfo, via, &(Wishes) {.overwrite = overwrite});
+	join_as(node_name, conninfo, via, &(Wishes) {.overwrite = overwrite, .checked_links = checked_links});
 }
 
 void
-join_as_successor(const char *node_name, const char *conninfo, const char *via)
+join_as_successor(const char *node_name, const char *conninfo, const char *via, const List *checked_links)
 {
-	join_as(node_name, conninfo, via, &(Wishes) {.replaces = true});
+	join_as(node_name, conninfo, via, &(Wishes) {.replaces = true, .checked_links = checked_links});
 }
 
 void

@@ -15,11 +15,12 @@ extern PeerConnection *connect_to_leader(const char *via);
 /* The same, but this waits for an election, also while `via` still names a leader that is lost. */
 extern PeerConnection *await_leader(const char *via);
 
-/* Like quorum.join_cluster() without as_voter.  The caller reports the node's role. */
-extern void join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite);
+/* Like quorum.join_cluster() without as_voter, after join_check_links().  The caller reports the node's role. */
+extern void join_as_learner(const char *node_name, const char *conninfo, const char *via, bool overwrite,
+							const List *checked_links);
 
 /* The same for a physical copy, in the place of the member of that name. */
-extern void join_as_successor(const char *node_name, const char *conninfo, const char *via);
+extern void join_as_successor(const char *node_name, const char *conninfo, const char *via, const List *checked_links);
 
 /* For a join that goes on in the background: until this node serves, and has applied that log index. */
 extern void join_wait_until_in(uint64 index);

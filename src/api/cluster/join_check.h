@@ -19,6 +19,9 @@
 extern bool check_before_join(PeerConnection *leader, bool overwrite, RowsToKeep *rows);
 extern void check_before_witness(PeerConnection *leader);
 
+/* Sends the questions of these checks to the leader at once; see peer_send_ahead(). */
+extern void check_before_join_ahead(PeerConnection *leader);
+
 /* For a data node, once it is known whether it is a physical copy that catches up from the log. */
 extern void check_types_before_join(PeerConnection *leader, bool replays_log, bool copies_labels);
 

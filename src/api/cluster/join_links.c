@@ -15,6 +15,20 @@
 #include "base/util/conninfo.h"
 #include "transaction/remote/link_trial.h"
 
+typedef struct Link
+{
+	char	   *name;			/* of the member */
+	char	   *address;
+	char	   *target;
+	bool		checks_back;
+	PeerConnection *peer;
+} Link;
+
+/* The leader replaces a member that has this name and address, and refuses if only one is equal. */
+static const char others_query[] =
+	"SELECT node_name, conninfo, is_leader IS TRUE, is_voter, reachable IS TRUE FROM quorum.nodes"
+	" WHERE node_name <> $1 AND conninfo <> $2 ORDER BY 3 DESC, 1";
+
 /* A join repeats its checks after 08006, until the leader has noticed that the member is down. */
 static void
 refuse_link(const char *from, const char *to, const char *conninfo, const char *why, bool may_pass)
@@ -31,53 +45,120 @@ refuse_link(const char *from, const char *to, const char *conninfo, const char *
 }
 
 static void
-check_link_back(const char *name, const char *address, const char *own_name, const char *own_conninfo,
-				bool stores_password)
+check_links_out(const List *links, const char *own_name)
+{
+	List	   *peers = NIL;
+	ListCell   *cell;
+
+	foreach(cell, links)
+	{
+		Link	   *link = lfirst(cell);
+
+		link->peer = peer_begin_login(link->address, link->target);
+		peers = lappend(peers, link->peer);
+	}
+	peer_await_logins(peers, LINK_TRIAL_TIMEOUT_MS);
+	foreach(cell, links)
+	{
+		Link	   *link = lfirst(cell);
+
+		if (peer_login_failure(link->peer, LINK_TRIAL_TIMEOUT_MS) == NULL)
+			link_check_ahead(link->peer, link->name);
+	}
+	foreach(cell, links)
+	{
+		Link	   *link = lfirst(cell);
+		LinkTrial	trial;
+
+		if (peer_login_failure(link->peer, LINK_TRIAL_TIMEOUT_MS) == NULL &&
+			link_check(link->peer, link->target, link->name) == NULL)
+			continue;
+
+		/* A trial of this link alone waits for a busy server, and tells what is wrong. */
+		peer_close(link->peer);
+		trial = link_try_with_retries(link->address, link->name);
+		if (trial.result != LOGIN_WORKS)
+			refuse_link(own_name, link->name, link->address, trial.why_not, trial.result != LOGIN_FAILS);
+		link->peer = peer_connect(link->address, NULL, link->target, NULL);
+	}
+}
+
+static void
+check_links_back(const List *links, const char *own_name, const char *own_conninfo, bool stores_password)
 {
 	/* A server that is in no cluster answers to the empty name. */
 	const char *parameters[] = {own_conninfo, shmem_node_id() != 0 ? own_name : ""};
-	PeerConnection *peer = peer_connect(address, NULL, psprintf("node \"%s\"", name), NULL);
-	const char *why = NULL;
+	ListCell   *cell;
 
-	if (stores_password)
-		(void) peer_query(peer, "SELECT quorum.allow_peer($1)", 1, parameters);
-	why = peer_query(peer, "SELECT quorum.try_link($2, $1)", 2, parameters)->rows[0][0];
-	peer_close(peer);
-	if (why != NULL)
-		refuse_link(name, own_name, own_conninfo, why, false);
+	foreach(cell, links)
+	{
+		Link	   *link = lfirst(cell);
+
+		if (stores_password)
+			peer_send_command(link->peer, "SELECT quorum.allow_peer($1)", 1, parameters);
+		if (link->checks_back)
+			peer_send(link->peer, "SELECT quorum.try_link($2, $1)", 2, parameters);
+	}
+	foreach(cell, links)
+	{
+		Link	   *link = lfirst(cell);
+		const char *why = link->checks_back ? peer_receive(link->peer)->rows[0][0] : NULL;
+
+		if (why != NULL)
+			refuse_link(link->name, own_name, own_conninfo, why, false);
+		if (stores_password)
+			peer_keep(link->peer, link->address);
+		peer_close(link->peer);
+	}
+}
+
+static bool
+has_link(const List *links, const char *name, const char *address)
+{
+	ListCell   *cell;
+
+	foreach(cell, links)
+		if (strcmp(((Link *) lfirst(cell))->name, name) == 0 && strcmp(((Link *) lfirst(cell))->address, address) == 0)
+			return true;
+	return false;
 }
 
 void
-join_check_links(PeerConnection *member, const char *node_name, const char *conninfo, JoinLinks links)
+join_check_links_ahead(PeerConnection *member, const char *node_name, const char *conninfo)
 {
-	bool		stores_password = links == LINKS_WITH_PASSWORDS;
+	peer_send_ahead(member, others_query, 2, (const char *[]) {node_name, conninfo_for_display(conninfo)});
+}
 
-	/* The leader replaces a member that has this name and address, and refuses if only one is equal. */
-	PeerResult *others = peer_query(member, "SELECT node_name, conninfo, is_leader IS TRUE, is_voter, reachable IS TRUE"
-									" FROM quorum.nodes WHERE node_name <> $1 AND conninfo <> $2 ORDER BY 3 DESC, 1",
-									2, (const char *[]) {node_name, conninfo_for_display(conninfo)});
+List *
+join_check_links(PeerConnection *member, const char *node_name, const char *conninfo, JoinLinks wanted,
+				 const List *checked)
+{
+	bool		stores_password = wanted == LINKS_WITH_PASSWORDS;
+	PeerResult *others = peer_query(member, others_query, 2, (const char *[]) {node_name, conninfo_for_display(conninfo)});
+	List	   *links = NIL;
 
 	for (int i = 0; i < others->row_count; i++)
 	{
-		const char *name = others->rows[i][0];
-		const char *address = others->rows[i][1];
+		char	   *name = others->rows[i][0];
+		char	   *address = others->rows[i][1];
 		bool		is_leader = others->rows[i][2][0] == 't';
 		bool		is_voter = others->rows[i][3][0] == 't';
 		bool		is_reachable = others->rows[i][4][0] == 't';
-		LinkTrial	trial;
+		Link	   *link;
 
 		if (stores_password)
 			peer_role_allow(conninfo, address);
-		else if (!is_leader && !(is_voter && links == LINKS_TO_VOTERS))
+		else if (!is_leader && !(is_voter && wanted == LINKS_TO_VOTERS))
 			continue;
-		if (!is_reachable)
+		if (!is_reachable || has_link(checked, name, address))
 			continue;
-		trial = link_try_with_retries(address, name);
-		if (trial.result != LOGIN_WORKS)
-			refuse_link(node_name, name, address, trial.why_not, trial.result != LOGIN_FAILS);
 
 		/* The leader tries its own link when it is asked for the membership. */
-		if (stores_password || !is_leader)
-			check_link_back(name, address, node_name, conninfo, stores_password);
+		link = palloc(sizeof(Link));
+		*link = (Link) {name, address, psprintf("node \"%s\"", name), .checks_back = stores_password || !is_leader};
+		links = lappend(links, link);
 	}
+	check_links_out(links, node_name);
+	check_links_back(links, node_name, conninfo, stores_password);
+	return links;
 }

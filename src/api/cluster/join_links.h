@@ -16,8 +16,14 @@ typedef enum JoinLinks
 	LINKS_WITH_PASSWORDS		/* to all members, after both sides have stored the password */
 } JoinLinks;
 
-/* Raises an error that names the first missing link.  Skips the members that `member` cannot reach. */
-extern void join_check_links(PeerConnection *member, const char *node_name, const char *conninfo,
-							 JoinLinks links);
+/*
+ * Tries all at once, and raises an error that names the first missing link.  Skips the members that `member` cannot
+ * reach, and those in `checked`, the result of an earlier call.  LINKS_WITH_PASSWORDS keeps its connections (peer_keep()).
+ */
+extern List *join_check_links(PeerConnection *member, const char *node_name, const char *conninfo, JoinLinks wanted,
+							  const List *checked);
+
+/* Sends its question for the members; see peer_send_ahead(). */
+extern void join_check_links_ahead(PeerConnection *member, const char *node_name, const char *conninfo);
 
 #endif							/* QUORUM_JOIN_LINKS_H */

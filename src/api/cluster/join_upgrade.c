@@ -69,6 +69,13 @@ refuse_old_tables(PeerConnection *leader)
 }
 
 void
+check_upgrade_ahead(PeerConnection *leader)
+{
+	peer_send_ahead(leader, SUSPENDED_IDS_QUERY, 0, NULL);
+	peer_send_ahead(leader, upgraded_tables_query, 0, NULL);
+}
+
+void
 check_upgrade_before_join(PeerConnection *leader)
 {
 	const FormerMember *former = former_member_get();

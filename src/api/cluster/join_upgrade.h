@@ -12,6 +12,7 @@
 
 /* Raises 55000 during a suspension, and if this server may have missed an upgrade. */
 extern void check_upgrade_before_join(PeerConnection *leader);
+extern void check_upgrade_ahead(PeerConnection *leader);	/* see peer_send_ahead() */
 
 /* Before a server leaves: records which tables it has, so that it can return unless they are upgraded. */
 extern void note_upgrades_before_leaving(void);

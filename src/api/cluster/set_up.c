@@ -146,13 +146,15 @@ quorum_init(PG_FUNCTION_ARGS)
 
 /* ---- quorum.join() ---- */
 
+static const char settings_query[] =
+	"SELECT name, pg_catalog.current_setting(name), context = 'postmaster' FROM pg_catalog.pg_settings"
+	" WHERE name LIKE 'quorum.%' AND name <> 'quorum.database' AND source IN ('configuration file', 'command line')";
+
 /* This server keeps the settings that it has a value for, and those of its machine. */
 static void
 copy_settings(PeerConnection *member)
 {
-	PeerResult *settings = peer_query(member, "SELECT name, pg_catalog.current_setting(name), context = 'postmaster'"
-									  " FROM pg_catalog.pg_settings WHERE name LIKE 'quorum.%' AND name <> 'quorum.database'"
-									  " AND source IN ('configuration file', 'command line')", 0, NULL);
+	PeerResult *settings = peer_query(member, settings_query, 0, NULL);
 
 	for (int i = 0; i < settings->row_count; i++)
 	{
@@ -243,6 +245,7 @@ typedef struct JoinCall
 	char	   *via;
 	char	   *password;
 	bool		as_voter;
+	List	   *checked_links;	/* see join_check_links() */
 } JoinCall;
 
 static JoinCall
@@ -263,6 +266,7 @@ prepare_login(const JoinCall *call)
 	PeerConnection *member = connect_to_member(call->password == NULL ? call->via :
 											   conninfo_with_default(call->via, "password", call->password));
 
+	peer_keep(member, call->via);
 	choose_database();
 	peer_role_set_up(call->conninfo, call->password);
 	peer_role_allow(call->conninfo, call->via);
@@ -271,9 +275,10 @@ prepare_login(const JoinCall *call)
 }
 
 static void
-prepare_join(const JoinCall *call, PeerConnection *member)
+prepare_join(JoinCall *call, PeerConnection *member)
 {
-	join_check_links(member, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS);
+	peer_send_ahead(member, settings_query, 0, NULL);
+	call->checked_links = join_check_links(member, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS, NIL);
 	copy_settings(member);
 	peer_close(member);
 }
@@ -282,15 +287,18 @@ static void
 finish_join(const JoinCall *call)
 {
 	PeerConnection *leader = connect_to_leader(call->via);
+	int			standbys;
 
 	/* Again, because another node may have joined at the same time. */
-	join_check_links(leader, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS);
+	join_check_links_ahead(leader, call->node_name, call->conninfo);
+	standbys = atoi(peer_query(leader, standbys_query, 0, NULL)->rows[0][0]);
+	(void) join_check_links(leader, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS, call->checked_links);
+	peer_close(leader);
 	if (call->as_voter)
 	{
 		identity_note_wants_vote();
-		become_voter(call->node_name, atoi(peer_query(leader, standbys_query, 0, NULL)->rows[0][0]));
+		become_voter(call->node_name, standbys);
 	}
-	peer_close(leader);
 }
 
 static void
@@ -300,7 +308,7 @@ join(FunctionCallInfo fcinfo)
 
 	check_call(call.node_name, call.password, "quorum.join()", false);
 	prepare_join(&call, prepare_login(&call));
-	join_as_learner(call.node_name, call.conninfo, call.via, PG_GETARG_BOOL(5));
+	join_as_learner(call.node_name, call.conninfo, call.via, PG_GETARG_BOOL(5), call.checked_links);
 	finish_join(&call);
 }
 
@@ -334,7 +342,7 @@ replace_node(FunctionCallInfo fcinfo)
 	{
 		predecessor_prepare(leader, call.node_name);
 		prepare_join(&call, leader);
-		join_as_successor(call.node_name, call.conninfo, call.via);
+		join_as_successor(call.node_name, call.conninfo, call.via, call.checked_links);
 	}
 	finish_join(&call);
 }

@@ -80,7 +80,7 @@ snapshot_connect(const Donor *donor)
 
 	peer_give_up_when(donor_has_vanished);
 	for (int i = 0; i < lengthof(donor_settings); i++)
-		(void) peer_query(peer, donor_settings[i], 0, NULL);
+		peer_send_command(peer, donor_settings[i], 0, NULL);
 	return peer;
 }
 

@@ -35,13 +35,20 @@ query_for_parts(const char *objects)
 					"  FILTER (WHERE classid = 'pg_catalog.pg_class'::pg_catalog.regclass) FROM part", objects);
 }
 
+/* The peer role cannot read quorum.replicated_table, but each of its tables has this trigger. */
+static const char tables_query[] = "SELECT 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid, tgrelid"
+	" FROM pg_catalog.pg_trigger WHERE tgname = '" CAPTURE_TRIGGER_NAME "'";
+
+void
+copy_locks_ask_ahead(PeerConnection *peer)
+{
+	peer_send_ahead(peer, query_for_parts(tables_query), 0, NULL);
+}
+
 CopyLocks
 copy_locks_ask(PeerConnection *peer)
 {
-	/* The peer role cannot read quorum.replicated_table, but each of its tables has this trigger. */
-	const char *tables = "SELECT 'pg_catalog.pg_class'::pg_catalog.regclass::pg_catalog.oid, tgrelid"
-		" FROM pg_catalog.pg_trigger WHERE tgname = '" CAPTURE_TRIGGER_NAME "'";
-	char	  **counts = peer_query(peer, query_for_parts(tables), 0, NULL)->rows[0];
+	char	  **counts = peer_query(peer, query_for_parts(tables_query), 0, NULL)->rows[0];
 
 	return (CopyLocks) {.objects = strtoi64(counts[0], NULL, 10), .relations = strtoi64(counts[1], NULL, 10)};
 }

@@ -23,6 +23,7 @@ typedef struct CopyLocks
 
 /* Counts them on a member of any release.  Needs no privileges there. */
 extern CopyLocks copy_locks_ask(PeerConnection *peer);
+extern void copy_locks_ask_ahead(PeerConnection *peer);	/* see peer_send_ahead() */
 
 /* Raises 55000 if not even the relations can be locked. */
 extern void copy_locks_check(const CopyLocks *locks);

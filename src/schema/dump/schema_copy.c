@@ -46,13 +46,17 @@ donor_is_complete(PeerConnection *peer)
 List *
 schema_copy_ask(PeerConnection *peer)
 {
+	static const char scripts_query[] = "SELECT schema_name, script FROM quorum.schema_scripts()";
+	static const char roles_query[] = "SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper";
 	PeerResult *found;
 	PeerResult *roles;
 	List	   *ordinary_roles = NIL;
 	List	   *schemas = NIL;
 
-	found = peer_query(peer, "SELECT schema_name, script FROM quorum.schema_scripts()", 0, NULL);
-	roles = peer_query(peer, "SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper", 0, NULL);
+	peer_send_ahead(peer, scripts_query, 0, NULL);
+	peer_send_ahead(peer, roles_query, 0, NULL);
+	found = peer_query(peer, scripts_query, 0, NULL);
+	roles = peer_query(peer, roles_query, 0, NULL);
 	for (int i = 0; i < roles->row_count; i++)
 		ordinary_roles = lappend(ordinary_roles, roles->rows[i][0]);
 	for (int i = 0; i < found->row_count; i++)

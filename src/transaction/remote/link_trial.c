@@ -19,33 +19,38 @@
 #include "transaction/remote/link_trial.h"
 #include "transaction/remote/node_check.h"
 
-#define TRIAL_TIMEOUT_MS 5000
 #define BUSY_TIMEOUT_MS 2000
 #define BUSY_RETRY_MS 200
 
 PG_FUNCTION_INFO_V1(quorum_try_link);
 
+static const char identity_query[] = "SELECT FROM quorum.status WHERE coalesce(node_name, '') = $1";
+
+void
+link_check_ahead(PeerConnection *peer, const char *node_name)
+{
+	check_is_quorum_node_ahead(peer, "quorum_peer");
+	peer_send_ahead(peer, identity_query, 1, &node_name);
+}
+
 static void
 check_identity(PeerConnection *peer, const char *target, const char *node_name)
 {
-	PeerResult *answer;
-
-	peer_set_query_timeout(peer, TRIAL_TIMEOUT_MS);
 	check_is_quorum_node(peer, target, "quorum_peer");
-	answer = peer_query(peer, "SELECT FROM quorum.status WHERE coalesce(node_name, '') = $1", 1, &node_name);
-	if (answer->row_count == 0)
+	if (peer_query(peer, identity_query, 1, &node_name)->row_count == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the server at that address is not %s", target)));
 }
 
 /* The errors come from the other server, so there is nothing to roll back here. */
-static ErrorData *
-identity_error(PeerConnection *peer, const char *target, const char *node_name)
+ErrorData *
+link_check(PeerConnection *peer, const char *target, const char *node_name)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ErrorData  *volatile error = NULL;
 
+	peer_set_query_timeout(peer, LINK_TRIAL_TIMEOUT_MS);
 	PG_TRY();
 	{
 		check_identity(peer, target, node_name);
@@ -60,6 +65,7 @@ identity_error(PeerConnection *peer, const char *target, const char *node_name)
 		FlushErrorState();
 	}
 	PG_END_TRY();
+	peer_set_query_timeout(peer, PEER_QUERY_TIMEOUT_MS);
 	return error;
 }
 
@@ -71,10 +77,11 @@ link_try(const char *conninfo, const char *node_name)
 	ErrorData  *error;
 	LinkTrial	trial = {0};
 
-	trial.result = peer_try_connect(conninfo, target, TRIAL_TIMEOUT_MS, &peer, &trial.why_not);
+	trial.result = peer_try_connect(conninfo, target, LINK_TRIAL_TIMEOUT_MS, &peer, &trial.why_not);
 	if (trial.result != LOGIN_WORKS)
 		return trial;
-	error = identity_error(peer, target, node_name);
+	link_check_ahead(peer, node_name);
+	error = link_check(peer, target, node_name);
 	if (error == NULL)
 		trial.password = peer_password(peer);
 	peer_close(peer);

@@ -9,6 +9,8 @@
 
 #include "transaction/remote/peer_query.h"
 
+#define LINK_TRIAL_TIMEOUT_MS 5000
+
 typedef struct LinkTrial
 {
 	LoginResult result;
@@ -24,6 +26,10 @@ extern LinkTrial link_try(const char *conninfo, const char *node_name);
 
 /* The same, but tries again for a moment while the server is busy. */
 extern LinkTrial link_try_with_retries(const char *conninfo, const char *node_name);
+
+/* The checks of link_try() after a login, in steps for several servers at once.  Returns NULL if they pass. */
+extern void link_check_ahead(PeerConnection *peer, const char *node_name);
+extern ErrorData *link_check(PeerConnection *peer, const char *target, const char *node_name);
 
 /* Reports LOGIN_BUSY, which says nothing about the connection string. */
 extern void link_report_busy(int elevel, const char *node_name, const char *why);

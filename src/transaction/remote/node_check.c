@@ -203,19 +203,25 @@ own_instance_id(void)
 	return psprintf(UINT64_FORMAT "-" INT64_FORMAT, GetSystemIdentifier(), PgStartTime);
 }
 
+/* Only catalogs, so that it can be asked of any server; CASE, as pg_has_role() fails for a role that does not exist. */
+static const char installation_query[] =
+	"SELECT pg_catalog.current_database(), pg_catalog.pg_is_in_recovery(), "
+	"(SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'), "
+	"current_user, "
+	"CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = $1::text) "
+	"THEN pg_catalog.pg_has_role(current_user, $1::name, 'USAGE') ELSE false END";
+
+void
+check_is_quorum_node_ahead(PeerConnection *peer, const char *role)
+{
+	peer_send_ahead(peer, installation_query, 1, &role);
+}
+
 void
 check_is_quorum_node(PeerConnection *peer, const char *target, const char *role)
 {
-	PeerResult *result;
+	PeerResult *result = peer_query(peer, installation_query, 1, &role);
 
-	/* Only catalogs, so that it can be asked of any server; CASE, as pg_has_role() fails for a role that does not exist. */
-	result = peer_query(peer,
-						"SELECT pg_catalog.current_database(), pg_catalog.pg_is_in_recovery(), "
-						"(SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'pg_quorum'), "
-						"current_user, "
-						"CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = $1::text) "
-						"THEN pg_catalog.pg_has_role(current_user, $1::name, 'USAGE') ELSE false END",
-						1, &role);
 	if (strcmp(result->rows[0][1], "t") == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -236,22 +242,30 @@ check_is_quorum_node(PeerConnection *peer, const char *target, const char *role)
 }
 
 void
-check_leads_to_instance(const char *conninfo, const char *target, const char *instance_id)
+check_is_instance(PeerConnection *peer, const char *target, const char *instance_id)
 {
-	PeerConnection *peer = peer_connect(conninfo, NULL, target, NULL);
-	PeerResult *result;
+	static const char query[] = "SELECT quorum.instance_id()";
+
+	peer_send_ahead(peer, query, 0, NULL);
 
 	/* A standby asks only about itself, before it is promoted to join. */
 	if (!RecoveryInProgress())
 		check_is_quorum_node(peer, target, "quorum_peer");
-	result = peer_query(peer, "SELECT quorum.instance_id()", 0, NULL);
-	peer_close(peer);
-	if (strcmp(result->rows[0][0], instance_id) != 0)
+	if (strcmp(peer_query(peer, query, 0, NULL)->rows[0][0], instance_id) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("conninfo points to a different server"),
 				 errdetail("The server that responded is not %s.", target),
 				 errhint("Give the host and port at which the other nodes, and the node itself, reach it.")));
+}
+
+void
+check_leads_to_instance(const char *conninfo, const char *target, const char *instance_id)
+{
+	PeerConnection *peer = peer_connect(conninfo, NULL, target, NULL);
+
+	check_is_instance(peer, target, instance_id);
+	peer_close(peer);
 }
 
 Datum

@@ -43,8 +43,10 @@ extern char *own_instance_id(void);
  * (quorum_peer or quorum_admin).  `target` is for messages.
  */
 extern void check_is_quorum_node(PeerConnection *peer, const char *target, const char *role);
+extern void check_is_quorum_node_ahead(PeerConnection *peer, const char *role);	/* see peer_send_ahead() */
 
 /* 22023 unless that conninfo, tried from here, leads to the instance with that id; on connecting see peer_connect(). */
 extern void check_leads_to_instance(const char *conninfo, const char *target, const char *instance_id);
+extern void check_is_instance(PeerConnection *peer, const char *target, const char *instance_id);
 
 #endif							/* QUORUM_NODE_CHECK_H */

@@ -21,6 +21,7 @@
 #include <sys/socket.h>
 
 #include "commands/dbcommands.h"
+#include "lib/ilist.h"
 #include "libpq-fe.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -35,6 +36,7 @@
 #include "base/catalog/instance.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/conninfo.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/login_errors.h"
 #include "base/util/monotonic_clock.h"
@@ -64,9 +66,13 @@ struct PeerConnection
 	char	   *copied;			/* libpq's buffer with the message that was returned last, or NULL */
 	List	   *sent;			/* SentQuery, oldest first */
 	bool		has_failed;		/* one of them could not be sent */
+	char	   *kept_as;		/* its conninfo after peer_keep(), else NULL */
+	bool		is_in_use;		/* if it is kept */
+	dlist_node	kept_node;
 	MemoryContextCallback on_reset;
 };
 
+static dlist_head kept_connections = DLIST_STATIC_INIT(kept_connections);
 static bool (*must_give_up) (void) = NULL;
 
 /* The other server's notices are about itself; they would only confuse here. */
@@ -75,21 +81,40 @@ ignore_notice(void *argument, const char *message)
 {
 }
 
-void
-peer_close(PeerConnection *peer)
+static void
+forget_answers(PeerConnection *peer)
 {
 	ListCell   *cell;
 
-	if (peer->conn == NULL)
-		return;
 	foreach(cell, peer->sent)
 		PQclear(((SentQuery *) lfirst(cell))->result);
 	peer->sent = NIL;
+}
+
+static void
+disconnect(void *argument)
+{
+	PeerConnection *peer = argument;
+
+	if (peer->conn == NULL)
+		return;
+	if (peer->kept_as != NULL)
+		dlist_delete(&peer->kept_node);
+	forget_answers(peer);
 	PQfreemem(peer->copied);
 	peer->copied = NULL;
 	PQfinish(peer->conn);
 	peer->conn = NULL;
 	ReleaseExternalFD();
+}
+
+void
+peer_close(PeerConnection *peer)
+{
+	if (peer->kept_as == NULL || PQpipelineStatus(peer->conn) != PQ_PIPELINE_OFF)
+		disconnect(peer);
+	forget_answers(peer);
+	peer->is_in_use = false;
 }
 
 void
@@ -159,12 +184,6 @@ char *
 peer_password(PeerConnection *peer)
 {
 	return PQconnectionUsedPassword(peer->conn) ? pstrdup(PQpass(peer->conn)) : NULL;
-}
-
-static void
-close_at_reset(void *argument)
-{
-	peer_close((PeerConnection *) argument);
 }
 
 /*
@@ -308,7 +327,7 @@ create_connection(const char *conninfo, const char *user, const char *database, 
 	peer->lookup_failure = address.failure;
 	peer->target = pstrdup(target);
 	peer->query_timeout_ms = PEER_QUERY_TIMEOUT_MS;
-	peer->on_reset.func = close_at_reset;
+	peer->on_reset.func = disconnect;
 	peer->on_reset.arg = peer;
 	if (!AcquireExternalFD())
 		ereport(ERROR,
@@ -393,6 +412,20 @@ peer_try_connect(const char *conninfo, const char *target, int timeout_ms,
 PeerConnection *
 peer_connect(const char *conninfo, const char *user, const char *target, char **why_not)
 {
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &kept_connections)
+	{
+		PeerConnection *peer = dlist_container(PeerConnection, kept_node, iterator.cur);
+
+		if (peer->is_in_use || !conninfo_equals(peer->kept_as, conninfo) ||
+			(user != NULL && strcmp(user, peer_user(peer)) != 0) || !peer_is_idle(peer))
+			continue;
+		peer->is_in_use = true;
+		peer->target = MemoryContextStrdup(GetMemoryChunkContext(peer), target);
+		peer->query_timeout_ms = PEER_QUERY_TIMEOUT_MS;
+		return peer;
+	}
 	return peer_connect_to(conninfo, user, same_database(), target, why_not);
 }
 
@@ -690,6 +723,19 @@ watch_link(PeerConnection *peer)
 
 	for (int i = 0; i < lengthof(options); i++)	/* a local socket knows none of them, and needs none */
 		(void) setsockopt(PQsocket(peer->conn), options[i].level, options[i].option, &options[i].value, sizeof(int));
+}
+
+void
+peer_keep(PeerConnection *peer, const char *conninfo)
+{
+	if (peer->kept_as != NULL)
+		return;
+
+	/* The connection may be idle for hours, during which a firewall must not forget it. */
+	watch_link(peer);
+	peer->kept_as = MemoryContextStrdup(GetMemoryChunkContext(peer), conninfo);
+	peer->is_in_use = true;
+	dlist_push_tail(&kept_connections, &peer->kept_node);
 }
 
 PeerResult *

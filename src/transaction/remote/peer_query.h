@@ -115,6 +115,12 @@ extern char *peer_password(PeerConnection *peer);
 
 extern void peer_close(PeerConnection *peer);
 
+/*
+ * A login takes five or more round trips.  After this call, peer_close() leaves the connection open until its memory
+ * context ends, and peer_connect() returns it for the same conninfo.  Its users must not change the session's state.
+ */
+extern void peer_keep(PeerConnection *peer, const char *conninfo);
+
 /* Without a wait, and without an error if it cannot be sent. */
 extern void peer_send_last(PeerConnection *peer, const char *sql);
 

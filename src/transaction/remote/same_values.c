@@ -126,6 +126,12 @@ refuse_trait(Trait trait, const char *joiner, char *const *joining, char *const 
 }
 
 void
+check_same_values_ahead(PeerConnection *peer)
+{
+	peer_send_ahead(peer, traits_query, 0, NULL);
+}
+
+void
 check_same_values(PeerConnection *peer, const char *joiner, bool peer_joins)
 {
 	char	   *here = internal_query_value(traits_query, 0, NULL, NULL);
@@ -201,13 +207,24 @@ static const char icu_difference_query[] =
 	"ICU is %s on one node and %s on the other.', $1, coalesce(here, 'missing')) "
 	"FROM (" ICU_VERSION ") AS own(here) WHERE here IS DISTINCT FROM $1";
 
+static char *
+key_collations_query(void)
+{
+	return psprintf("%s AND n.oid NOT IN %s", KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"),
+					replicated_schemas_subquery);
+}
+
+void
+different_key_collation_ahead(PeerConnection *peer)
+{
+	peer_send_ahead(peer, key_collations_query(), 0, NULL);
+	peer_send_ahead(peer, icu_needed_query, 0, NULL);
+}
+
 char *
 different_key_collation_there(PeerConnection *peer)
 {
-	const char *query = psprintf("%s AND n.oid NOT IN %s",
-								 KEY_COLLATIONS("IN (SELECT relation FROM quorum.replicated_table)"),
-								 replicated_schemas_subquery);
-	char	   *difference = catalog_difference_there(peer, query, difference_query);
+	char	   *difference = catalog_difference_there(peer, key_collations_query(), difference_query);
 
 	return difference != NULL ? difference :
 		catalog_difference_there(peer, icu_needed_query, icu_difference_query);

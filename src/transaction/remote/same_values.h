@@ -17,6 +17,7 @@
  * differs, which is normal during a rolling upgrade of the operating system.
  */
 extern void check_same_values(PeerConnection *peer, const char *joiner, bool peer_joins);
+extern void check_same_values_ahead(PeerConnection *peer);	/* see peer_send_ahead() */
 
 /*
  * For keys with a nondeterministic collation, equality and hashing depend on the collation's
@@ -26,6 +27,7 @@ extern void check_same_values(PeerConnection *peer, const char *joiner, bool pee
  * the collations in replicated schemas: for those it compares only the version of ICU.
  */
 extern char *different_key_collation_there(PeerConnection *peer);
+extern void different_key_collation_ahead(PeerConnection *peer);
 extern List *different_key_collations_of(const List *calls, const List *relids);	/* see catalog_differences_of() */
 
 /* The two halves of the last function, for a description that is sent through the log. */
