@@ -4,7 +4,8 @@
  *
  * Process: client backend.  Both are changes of the caller's transaction, so an interruption leaves nothing.
  *
- * Locks: ACCESS EXCLUSIVE on the tables; a suspension takes them on all nodes, as a migration does.
+ * Locks: none that blocks a reader (rule 6).  A suspension takes EXCLUSIVE on the tables on all nodes, and a
+ * resumption those of a marking.
  */
 #include "postgres.h"
 
@@ -20,12 +21,11 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
 #include "base/node/shmem.h"
-#include "base/util/attempt.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
-#include "base/util/short_locks.h"
 #include "base/util/wait.h"
 #include "ipc/apply/resync_state.h"
+#include "replica/resync/resync.h"
 #include "replica/subscriptions/subscriptions.h"
 #include "schema/locks/cluster_locks.h"
 #include "schema/locks/ddl_locks.h"
@@ -33,13 +33,15 @@
 #include "tables/definitions/name_conflicts.h"
 #include "transaction/capture/capture.h"
 #include "transaction/capture/checks/catalog_rows.h"
+#include "transaction/commit/confirm.h"
 #include "transaction/reads/read_barrier.h"
-#include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/refusal.h"
+#include "transaction/sessions/writer.h"
 
 #define LATE_POLL_MS 100
+#define DONOR_WAIT_MS 5000
 
 PG_FUNCTION_INFO_V1(quorum_suspend_tables);
 PG_FUNCTION_INFO_V1(quorum_resume_tables);
@@ -92,39 +94,15 @@ tables_to_suspend(ArrayType *named)
 	return list_difference_oid(relids, list_difference_oid(relids, marked));
 }
 
+/* Rule 6: the other nodes then do their part beside the log, for which their readers would wait. */
 static void
-try_locks(void *relids)
+have_confirmed(void)
 {
-	short_lock_relations(relids, AccessExclusiveLock);
-}
-
-/*
- * Rule 6: a request for ACCESS EXCLUSIVE blocks all later readers, and a backup may hold its lock for hours.
- * So this waits for the tables' present users on all nodes, outside the lock queues.  Returns the TableLocks.
- */
-static List *
-await_users(List *relids)
-{
-	Backoff		backoff = {0};
-	Attempt		attempt;
-	List	   *locks = NIL;
-	ListCell   *cell;
-
-	foreach(cell, relids)
-	{
-		TableLock  *lock = palloc(sizeof(TableLock));
-
-		*lock = (TableLock) {lfirst_oid(cell), AccessExclusiveLock};
-		locks = lappend(locks, lock);
-	}
-	cluster_locks_await_holders(locks, false);
-
-	/* The locks are given back at once: this node may have to apply entries before the caller takes them. */
-	attempt_begin(&attempt);
-	while (!short_locks_try(&backoff, try_locks, relids))
-		short_locks_back_off(&backoff);
-	attempt_take_back(&attempt);
-	return locks;
+	if (!writer_is_multi_primary())
+		return;
+	confirm_require();
+	confirm_ask_all();
+	confirm_await_blocked();
 }
 
 /* ---- suspending ---- */
@@ -161,6 +139,24 @@ check_suspension(const List *relids)
 }
 
 static void
+lock_on_all_nodes(const List *relids)
+{
+	List	   *locks = NIL;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		TableLock  *lock = palloc(sizeof(TableLock));
+
+		*lock = (TableLock) {lfirst_oid(cell), ExclusiveLock};
+		locks = lappend(locks, lock);
+	}
+	cluster_locks_take(locks);
+	foreach(cell, relids)
+		LockRelationOid(lfirst_oid(cell), ExclusiveLock);
+}
+
+static void
 suspend_table(Oid relid)
 {
 	uint64		table_id = replicated_table_by_relid(relid)->table_id;
@@ -193,9 +189,7 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 	check_suspension(relids);
-	cluster_locks_take(await_users(relids));
-	foreach(cell, relids)
-		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
+	lock_on_all_nodes(relids);
 
 	/* The schema change lock of all nodes now keeps other suspensions and migrations out. */
 	if (!equal(relids, tables_to_suspend(named)))
@@ -210,6 +204,7 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 	foreach(cell, relids)
 		check_no_replicated_dependents(lfirst_oid(cell));
 	subscriptions_require_replicated_tables();
+	have_confirmed();
 	PG_RETURN_VOID();
 }
 
@@ -228,6 +223,7 @@ check_caller_may_resume(void)
 static void
 resume_late(uint64 table_id, bool overwrite)
 {
+	Deadline	deadline = deadline_in_ms(DONOR_WAIT_MS);
 	ResyncResult result;
 	const char *set_aside;
 
@@ -238,6 +234,10 @@ resume_late(uint64 table_id, bool overwrite)
 				 errmsg("cannot resume the tables on a node that has a quarantined table"),
 				 errdetail("The call would replace the rows of that table too, and the majority can be wrong."),
 				 errhint("Save those rows, and call quorum.resume_tables(overwrite => true).")));
+
+	/* A node that has just started has no report of the others yet. */
+	while (!resync_has_donor(0) && wait_until(deadline, LATE_POLL_MS, WAIT_OTHER_NODE))
+		continue;
 	if (!resync_request_submit(&(ResyncRequest) {.is_upgraded = true}))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
@@ -282,7 +282,6 @@ Datum
 quorum_resume_tables(PG_FUNCTION_ARGS)
 {
 	Marking		marking = {.resumes = true};
-	bool		had_peers = held_peers_exist();
 	uint64		late_id;
 	CatalogBracket bracket;
 
@@ -320,17 +319,15 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 	catalog_bracket_open(&bracket);
 	suspended_tables_follow_catalog();	/* release 1.5 may have seen the upgrade */
 	catalog_bracket_close(&bracket);
-	(void) await_users(suspended_tables_list(REFERENCED_ALL));
-
-	/* A node that is copying the tables ends the session that has waited there, so the marking needs new ones. */
-	if (!had_peers)
-		held_peers_release();
-	marking.origin_is_upgraded = suspended_tables_are_upgraded();
+	marking.origin_is_upgraded = suspended_tables_upgrade() == UPGRADE_HAS_BEGUN;
 
 	/* An older local table has each server's own rows, and `overwrite` was not meant for those. */
 	replicate_together(suspended_tables_list(marking.overwrite ? REFERENCED_NEW : REFERENCED_ALL), &marking);
 	catalog_bracket_open(&bracket);
 	suspension_end(&marking);
 	catalog_bracket_close(&bracket);
+	suspended_tables_expect_resumption(true);
+	if (list_length(marking.checked_nodes) > 1)
+		have_confirmed();
 	PG_RETURN_VOID();
 }

@@ -8,7 +8,7 @@
  * What is found here keeps a node from standing still later, when the same comes to it by the log.  What the table needs stays as it is until the caller's transaction
  * ends.  Somebody may still make a table of its name; that is moved out of the way then.
  *
- * Locks: ACCESS SHARE on a table of that name; ACCESS EXCLUSIVE while it is compared with the definition, for which it does not wait long; what the definition
+ * Locks: ACCESS SHARE on a table of that name; SHARE ROW EXCLUSIVE while it is compared with the definition, for which it does not wait long; what the definition
  * takes, until it is rolled back.
  */
 #include "postgres.h"

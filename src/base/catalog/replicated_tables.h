@@ -93,10 +93,10 @@ extern void replicated_table_bury_invalid_indexes(Oid relid);
 
 /*
  * A table that is not replicated any more, and goes on on another node: what is written to this copy would be lost when that is replicated anew.  end_copy makes it
- * an ordinary table; false: it was no such copy.
+ * an ordinary table.
  */
 extern void replicated_table_leave_copy(Oid relid, const char *kind);	/* the trigger's argument */
-extern bool replicated_table_end_copy(Oid relid);
+extern void replicated_table_end_copy(Oid relid);
 
 /* At the start of the server: triggers that an upgrade has lost, or that an earlier release made so that dumps contain them. */
 extern void replicated_tables_mend_triggers(void);

@@ -2,11 +2,12 @@
  * suspended_tables.c
  *	  Reads and changes quorum.suspended_table and quorum.suspended_key; see the header.
  *
- * Locks: SHARE ROW EXCLUSIVE on a table that is frozen, and ACCESS EXCLUSIVE on one that is released.
+ * Locks: SHARE ROW EXCLUSIVE on a table that is frozen or released.
  */
 #include "postgres.h"
 
 #include "commands/trigger.h"
+#include "port/atomics.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 
@@ -20,6 +21,14 @@
 #include "base/util/run_sql.h"
 
 bool		transaction_is_upgrade = false;
+
+static volatile bool *expects_resumption = NULL;
+
+const SharedArea suspension_area = {
+	.name = "pg_quorum suspension",
+	.pointer = (void *) &expects_resumption,
+	.size = sizeof(bool)
+};
 
 #define NAMED_RELIDS \
 	"SELECT c.oid FROM quorum.suspended_table JOIN pg_class AS c ON c.oid = relation WHERE table_name <> ''"
@@ -133,6 +142,19 @@ suspended_tables_describe(void)
 			   " ', ' ORDER BY schema_name, table_name) FROM quorum.suspended_table WHERE table_id >= 0");
 }
 
+void
+suspended_tables_expect_resumption(bool expects)
+{
+	*expects_resumption = expects;
+	pg_memory_barrier();
+}
+
+bool
+suspended_tables_are_private(void)
+{
+	return quorum_ddl == DDL_LOCAL && (expects_resumption == NULL || !*expects_resumption);
+}
+
 /* Our own statements are exempt: the comparison before a resumption alters the table, and rolls that back. */
 bool
 relation_is_frozen(Oid relid)
@@ -189,18 +211,10 @@ suspended_tables_follow_catalog(void)
 		replicated_tables_invalidate();
 }
 
-static void
-thaw(Oid relid)
-{
-	LockRelationOid(relid, AccessExclusiveLock);
-	if (get_rel_name(relid) != NULL)
-		(void) replicated_table_end_copy(relid);
-}
-
 void
 suspended_table_release(Oid relid)
 {
-	thaw(relid);
+	replicated_table_end_copy(relid);
 	if (!relation_is_suspended(relid))
 		return;
 
@@ -223,15 +237,12 @@ suspended_tables_release_all(void)
 	{
 		foreach(cell, relids)
 		{
-			thaw(lfirst_oid(cell));
+			replicated_table_end_copy(lfirst_oid(cell));
 			(void) run_for("DELETE FROM quorum.suspended_table WHERE relation = $1", lfirst_oid(cell));
 		}
 		replicated_tables_invalidate();
 	}
-
-	/* Readers of the tables are waiting, and there may be millions of keys. */
-	if (run("SELECT 1 FROM quorum.suspended_key LIMIT 1") != NULL)
-		internal_query_run("TRUNCATE quorum.suspended_key");
+	(void) run("DELETE FROM quorum.suspended_key");
 }
 
 /* ---- what an upgrade has done ---- */
@@ -297,24 +308,11 @@ suspended_tables_note_upgrade(void)
 				   "  AND xmin <> pg_current_xact_id()::xid FOR UPDATE SKIP LOCKED)");
 }
 
-/* 't' or 'f'; 0 if there is no record. */
-static char
-upgrade_state(void)
+UpgradeState
+suspended_tables_upgrade(void)
 {
 	const char *state = extension_age() != EXTENSION_CURRENT ? NULL :
 		run("SELECT bool_or(is_upgraded IS TRUE) FROM quorum.suspended_table");
 
-	return state != NULL ? state[0] : 0;
-}
-
-bool
-suspended_tables_are_upgraded(void)
-{
-	return upgrade_state() == 't';
-}
-
-bool
-suspended_tables_await_upgrade(void)
-{
-	return upgrade_state() == 'f';
+	return state == NULL ? UPGRADE_IS_UNKNOWN : state[0] == 't' ? UPGRADE_HAS_BEGUN : UPGRADE_IS_AWAITED;
 }

@@ -16,6 +16,7 @@
 #include "nodes/pg_list.h"
 
 #include "base/util/compat.h"
+#include "base/util/shared_area.h"
 
 /* Of the trigger of a read-only copy, which then lets an upgrade's session write. */
 #define SUSPENDED_TRIGGER_ARGUMENT "suspended"
@@ -58,6 +59,15 @@ extern void suspended_tables_follow_catalog(void);
 extern void suspended_table_release(Oid relid);
 extern void suspended_tables_release_all(void);
 
+/*
+ * An upgrade's sessions read the tables without a quorum, so that a late node can be upgraded.  That ends when
+ * this node has accepted a resumption: the others may write before it has applied that.  It begins again
+ * with the next suspension, or if the node turns out to be late.
+ */
+extern const SharedArea suspension_area;
+extern void suspended_tables_expect_resumption(bool expects);
+extern bool suspended_tables_are_private(void);
+
 /* ---- what an upgrade has done ---- */
 
 /* The trigger's work, before each statement that writes a frozen table.  Raises 25006 outside an upgrade. */
@@ -73,8 +83,8 @@ extern char *suspended_table_had_row(Oid relid, const char *alias);
 extern bool transaction_is_upgrade;
 extern void suspended_tables_note_upgrade(void);
 
-/* These are both false if nothing is suspended, or if the extension is too old to have the record. */
-extern bool suspended_tables_are_upgraded(void);
-extern bool suspended_tables_await_upgrade(void);
+/* Unknown if nothing is suspended, or if the extension is too old to have the record. */
+typedef enum UpgradeState {UPGRADE_IS_UNKNOWN, UPGRADE_IS_AWAITED, UPGRADE_HAS_BEGUN} UpgradeState;
+extern UpgradeState suspended_tables_upgrade(void);
 
 #endif							/* QUORUM_SUSPENDED_TABLES_H */

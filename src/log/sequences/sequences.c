@@ -802,7 +802,7 @@ sequences_restart_at_places(WriteSetReader *reader, Oid relid)
 
 			if (table.sequences[i].column != column || !can_be_aligned(sequence))
 				continue;
-			LockRelationOid(sequence, AccessExclusiveLock);
+			LockRelationOid(sequence, ShareRowExclusiveLock);	/* as ALTER SEQUENCE ... RESTART */
 			ResetSequence(sequence);	/* a new file, so that the move is part of the transaction */
 			sequence_move(sequence, &move);
 		}

@@ -2,7 +2,7 @@
  * suspension.c
  *	  Begins and ends the suspension of marked tables on one node; see the header.
  *
- * Locks: ACCESS EXCLUSIVE on the tables and their sequences.
+ * Locks: EXCLUSIVE on the tables that are suspended; ACCESS EXCLUSIVE in the resync of a late node.
  */
 #include "postgres.h"
 
@@ -16,7 +16,6 @@
 #include "base/node/workers.h"
 #include "base/util/error_names.h"
 #include "base/util/internal_query.h"
-#include "base/util/own_locks.h"
 #include "base/util/relation_name.h"
 #include "ipc/apply/resync_state.h"
 #include "log/sequences/interleaving.h"
@@ -38,14 +37,15 @@ begin_operation(StringInfo operation, WriteSetOperation kind, uint64 table_id)
 
 /* ---- suspending and resuming ---- */
 
-/* Readers are waiting, so this reads no row. */
+/* The record comes first, because the triggers of a suspended table are dropped without blocking readers. */
 static void
 freeze(Oid relid, uint64 table_id, bool is_stale)
 {
-	Assert(own_locks_include(relid, AccessExclusiveLock));
+	LockRelationOid(relid, ExclusiveLock);
+	suspended_tables_expect_resumption(false);
+	suspended_table_add(relid, table_id, is_stale);
 	replicated_table_forget_locally(table_id);
 	interleaving_end(relid);
-	suspended_table_add(relid, table_id, is_stale);
 }
 
 void
@@ -76,7 +76,6 @@ suspension_apply(WriteSetReader *reader, uint64 table_id, bool is_stale)
 				(errcode(ERRCODE_UNDEFINED_TABLE),
 				 errmsg("log entry suspends unknown table number " UINT64_FORMAT, table_id)));
 	apply_note_relation(relid);
-	LockRelationOid(relid, AccessExclusiveLock);
 	freeze(relid, table_id, is_stale);
 	(void) writeset_read_text(reader);
 	sequences_restart_at_places(reader, relid);
@@ -130,7 +129,7 @@ other_tables(const Marking *marking)
 char *
 suspension_why_behind(const Marking *marking)
 {
-	if (marking->origin_is_upgraded && suspended_tables_await_upgrade())
+	if (marking->origin_is_upgraded && suspended_tables_upgrade() == UPGRADE_IS_AWAITED)
 		return pstrdup("No session with quorum.ddl set to \"local\" has committed anything there since the "
 					   "suspension. If that node needs no upgrade, call quorum.resume_tables() there.");
 	return other_tables(marking);
@@ -157,7 +156,10 @@ suspension_report_late(const char *reason)
 {
 	/* An entry that is applied ahead of its commit may still be rejected. */
 	if (!am_streaming_worker && !apply_is_tentative)
+	{
 		resync_state_note_late(suspended_tables_first_id());
+		suspended_tables_expect_resumption(false);
+	}
 
 	/* The caller of quorum.resume_tables() gets only the message, and quorum.problems only the detail. */
 	ereport(ERROR,

@@ -22,7 +22,7 @@ extern char *first_difference(const char *expected, const char *found);
  * that `definition` would make in its place.  NULL: no difference; else the first one, as a sentence, palloc'd.  ERROR if the table cannot be made here.
  *
  * Inside a transaction, as a superuser who searches pg_catalog only (internal_identity.h, or the apply worker).  Unless its own definition is the same
- * text, makes that table and takes it back, with all locks for it: ACCESS EXCLUSIVE on the existing one, SHARE ROW EXCLUSIVE on those that a foreign key refers
+ * text, makes that table and takes it back, with all locks for it: SHARE ROW EXCLUSIVE on the existing one, and on those that a foreign key refers
  * to.  An ERROR leaves no subtransaction behind.
  */
 extern char *defined_table_difference(Oid relid, const char *definition);

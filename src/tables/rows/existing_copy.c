@@ -12,6 +12,7 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "storage/lmgr.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -65,7 +66,7 @@ existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bo
 	const TableSum *sum = existing_copy_sums(relid, 0);
 
 	/* The checksum decides what is kept or deleted, so no row may change after it was computed. */
-	Require(own_locks_include(relid, AccessExclusiveLock));
+	Require(own_locks_include(relid, ShareRowExclusiveLock));
 	if (table_sum_equal(sum, &table->sum))
 		note_kept(table->table_id);
 	else if (sum->row_count > 0)
@@ -75,6 +76,7 @@ existing_copy_take_rows(Oid relid, const NewTable *table, bool may_overwrite, bo
 		if (!may_overwrite)
 			return false;
 
+		LockRelationOid(relid, ExclusiveLock);	/* keeps new references out */
 		name_conflict_save_rows(relid);
 		referenced_rows_remember(relid, is_accepted ? REFERENCES_WERE_ACCEPTED : 0);
 

@@ -101,7 +101,7 @@ refuses('rows on the other node', $leader, q{SELECT quorum.replicate('with_rows'
 refuses('a constraint that the other node has not', $leader, q{SELECT quorum.replicate('checked')}, '55000', qr/cannot accept table "checked".*CHECK/s);
 {
 	my $user = $follower->session;
-	$user->query_safe('BEGIN; SELECT count(*) FROM checked');
+	$user->query_safe('BEGIN; DELETE FROM checked WHERE false');
 	refuses('one that is in use there', $leader, q{SELECT quorum.replicate('checked')}, '55000', qr/cannot accept table "checked".*is in use/s);
 	$user->quit;
 }

@@ -15,9 +15,9 @@ $node->sql(q{CREATE TABLE t (id int PRIMARY KEY, v int);
 my $check = q{SELECT quorum.check_replicate('public', 't', shape, definition) FROM wanted};
 like($node->sql($check), qr/^The table exists there with other constraints/, 'the comparison finds the difference');
 
-# The comparison needs an exclusive lock, and waits two seconds for it.
-my $reader = WireClient->new($node);
-$reader->value('BEGIN; SELECT count(*) FROM t');
+# The comparison locks writers out, and waits two seconds for that.
+my $writer = WireClient->new($node);
+$writer->value('BEGIN; INSERT INTO t VALUES (1) RETURNING id');
 is($node->query("SET statement_timeout = '500ms'; $check")->{sqlstate}, '57014', 'statement_timeout cancels it');
 like($node->sql($check), qr/is in use, so that the two cannot be compared/, 'its own lock timeout is a reason');
 
