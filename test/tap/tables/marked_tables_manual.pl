@@ -16,9 +16,10 @@ QuorumCluster->skip_all_without_namespaces;
 my ($page, $readme) = map { Manual->new($_, 'marked_tables_manual') } 'docs/MARKED-TABLES.md', 'README.md';
 my $cluster = QuorumCluster->new(nodes => [], setup => 'tables', namespaces => 1, network => '10.0.0', form => 0);
 
-# PostgreSQL's defaults, which the test framework changes, and patience for a busy machine.
-my $defaults = "wal_level = replica\nmax_wal_senders = 10\nlisten_addresses = '*'\nquorum.election_timeout = 3s\n";
-my ($n1, $n2, $n3) = map { Manual::machine($cluster, $_, $defaults, "host all all 10.0.0.0/24 scram-sha-256\n") } 'n1', 'n2', 'n3';
+# PostgreSQL's defaults, which the test framework changes.
+my $defaults = "wal_level = replica\nmax_wal_senders = 10\n";
+my ($settings, $login_rule) = split(/^# pg_hba\.conf\n/m, $page->block(qr/^listen_addresses/m));
+my ($n1, $n2, $n3) = map { Manual::machine($cluster, $_, $defaults . $settings, $login_rule) } 'n1', 'n2', 'n3';
 
 # A comment after a statement is its error ("ERROR 25006"), or the result of a query with FROM, or else prose.
 sub run_statement
