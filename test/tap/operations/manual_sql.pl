@@ -74,12 +74,15 @@ sub prepare
 	return;
 }
 
+# These blocks turn the cluster into the recommended set-up, which all others assume.
+my $set_up = qr/set_writes|replicate_database/;
+
 sub follow_page
 {
-	my ($path) = @_;
+	my ($path, $is_set_up) = @_;
 	note("==== $path");
 	my %numbers;
-	foreach my $block (Manual->new($path, 'manual_sql')->all_blocks)
+	foreach my $block (grep { $is_set_up ? /$set_up/ : !/$set_up/ } Manual->new($path, 'manual_sql')->all_blocks)
 	{
 		prepare($block);
 		my $session = node_for($block)->session;
@@ -89,8 +92,7 @@ sub follow_page
 	return;
 }
 
-# This page turns the cluster into the recommended set-up, which the other pages assume.
-follow_page('docs/OTHER-SETUPS.md');
+follow_page('docs/REPLICATED.md', 1);
 $cluster->wait_for_leader->sql(q{
 	CREATE ROLE app;
 	CREATE ROLE payroll;

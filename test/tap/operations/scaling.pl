@@ -12,8 +12,7 @@ use QuorumCluster;
 use Test::More;
 use WireClient;
 
-my ($other_setups, $applications, $backup) =
-  map { Manual->new($_, 'scaling') } 'docs/OTHER-SETUPS.md', 'docs/APPLICATIONS.md', 'docs/BACKUP.md';
+my ($applications, $backup) = map { Manual->new($_, 'scaling') } 'docs/APPLICATIONS.md', 'docs/BACKUP.md';
 my %nodes;
 
 sub new_cluster
@@ -31,14 +30,19 @@ sub addresses
 	return (join(',', map { $_->{peer_address} } @listed), join(',', map { $_->port } @listed));
 }
 
-sub block
+sub on_loopback
 {
-	my ($pattern, $page) = @_;
-	my $text = ($page // $other_setups)->block($pattern);
+	my ($text) = @_;
 	$text =~ s/host=([\w,]+)/sprintf('host=%s port=%s', addresses($1))/ge;
 	$text =~ s/host '([\w,]+)'/sprintf("host '%s', port '%s'", addresses($1))/ge;
 	$text =~ s/(dbname[= ]'?)app\b/${1}postgres/g;
 	return $text;
+}
+
+sub block
+{
+	my ($pattern, $page) = @_;
+	return on_loopback(($page // $applications)->block($pattern));
 }
 
 sub shell
@@ -56,14 +60,15 @@ $router->wait_for_leader->sql('CREATE TABLE product (id int PRIMARY KEY); CREATE
 	  . 'CREATE ROLE replicator LOGIN REPLICATION; GRANT SELECT ON product TO shop; INSERT INTO product VALUES (1)');
 {
 	local $ENV{PGUSER} = 'shop';
-	my $command = block(qr/prefer-standby/, $applications);
+	my $command = block(qr/prefer-standby/);
 	like(shell($command), qr/^\s+1$/m, 'a read replica sees the last commit');
 	like(shell($command =~ s/-c .*/-c 'SELECT quorum.is_writer()'/r), qr/^ f$/m, 'and is not the leader');
 }
 
 $router->wait_for_leader->sql('GRANT quorum_admin TO quorum_link');
 $nodes{n4} = $router->add_instance('n4', conf => "quorum.election_timeout = '2s'");
-$nodes{n4}->sql(block(qr/as_voter/), timeout => 120);
+$nodes{n4}->sql(on_loopback(q{SELECT quorum.join_cluster('n4', 'host=n4 dbname=app user=quorum_link',
+	via => 'host=n1 dbname=app user=quorum_link', as_voter => false)}), timeout => 120);
 is($nodes{n4}->sql('SELECT count(*) FROM product'), 1, 'a learner serves reads');
 is($nodes{n1}->status('voters'), 3, 'and does not vote');
 
@@ -73,7 +78,7 @@ is($nodes{n1}->status('voters'), 3, 'and does not vote');
 	my $standby = QuorumNode->new('standby');
 	{
 		local $ENV{PGDATA} = $standby->data_dir;
-		shell(block(qr/pg_basebackup/));
+		shell(block(qr/pg_basebackup/, $backup));
 	}
 	$standby->append_conf('postgresql.conf', 'port = ' . $standby->port);
 	$standby->start;
@@ -131,7 +136,8 @@ sub application { return WireClient->new($router->wait_for_leader, user => 'shop
 sub on_shards { my ($sql) = @_; return join(' ', map { $_->wait_for_leader->sql($sql) } @shards); }
 
 my $client = application();
-is(join(' ', map { $client->value($_) // () } split(/\n/, block(qr/asks both/))), '20 50', 'queries find the rows');
+$client->value("INSERT INTO orders (customer, total) VALUES ($_)") foreach '7, 20', '1007, 30';
+is(join(' ', map { $client->value("SELECT sum(total) FROM orders WHERE $_") } 'customer = 7', 'true'), '20 50', 'queries find the rows');
 is(on_shards('SELECT customer FROM orders'), '7 1007', 'each of which is on its shard');
 is(WireClient->new(($router->followers)[0], user => 'shop')->value('SELECT sum(total) FROM orders'),
 	50, 'a follower of the router reads them too');
@@ -182,5 +188,5 @@ $client->value('BEGIN; SELECT FROM orders WHERE customer = 7');
 application()->value('UPDATE orders SET total = 21 WHERE customer = 7');
 is($client->query('UPDATE orders SET total = 22 WHERE customer = 7'), '40001 E', 'concurrent updates fail as in REPEATABLE READ');
 
-$_->assert_all_used foreach $other_setups, $applications, $backup;
+$_->assert_all_used foreach $applications, $backup;
 done_testing();
