@@ -16,6 +16,9 @@ extern bool confirm_request_is_due(const LogItem *item, ConfirmRequest *request)
 /* Is this node asked, and may a streaming worker answer for it? */
 extern bool confirm_request_is_for_streaming(const ConfirmRequest *request);
 
+/* Must that worker be the apply worker's companion (ipc/apply/companion.h)? */
+extern bool confirm_request_needs_companion(const ConfirmRequest *request);
+
 /* The apply worker calls this outside of any transaction.  What fails in it becomes the answer. */
 extern void confirm_request_serve(const LogItem *item, const ConfirmRequest *request);
 

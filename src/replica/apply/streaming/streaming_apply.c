@@ -29,6 +29,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/wait.h"
+#include "ipc/apply/companion.h"
 #include "ipc/apply/database_tasks.h"
 #include "ipc/apply/worker_slots.h"
 #include "ipc/proposals/leader_term.h"
@@ -284,7 +285,7 @@ give_to_idle_worker(WorkerSlot *queued)
 	SpinLockAcquire(&shared->mutex);
 	FOREACH_SLOT(slot)
 		if (!is_given && slot->state == STREAMING_IDLE && !slot->is_leaving &&
-			slot->task.database_tag == queued->task.database_tag)
+			slot->task.database_tag == queued->task.database_tag && !queued->task.is_companion)
 		{
 			/* The process keeps its slot, so the task moves there.  The counts go by the old states. */
 			queued->pid = slot->pid;
@@ -441,6 +442,7 @@ add_task(const StreamingTask *task, bool may_wait)
 	bool		may_grow;
 	int			slots = worker_slots_for_streams(&may_grow);
 	WorkerSlot *slot;
+	int			replaced_pid = 0;
 
 	/* Right after a crash, a tagged database may have the transaction already. */
 	if (task->database_tag != 0 && (!OidIsValid(database) || task->first_index < highest_position_at_start()))
@@ -448,9 +450,19 @@ add_task(const StreamingTask *task, bool may_wait)
 	SpinLockAcquire(&shared->mutex);
 	slot = find_slot(task, now);
 
-	/* Its COMMIT has begun after early chunks, or the apply worker passes a chunk again after an error. */
-	if (slot != NULL)
+	if (slot != NULL && task->is_companion && !slot->task.is_companion)
 	{
+		/* A worker that has begun with the chunks cannot change its lock group.  Its exit queues the new task. */
+		slot->task = *task;
+		slot->may_wait = may_wait;
+		slot->is_leaving = slot->pid != 0;
+		slot->streamed_index = 0;
+		publish_progress();
+		replaced_pid = slot->pid;
+	}
+	else if (slot != NULL)
+	{
+		/* Its COMMIT has begun after early chunks, or the apply worker passes a chunk again after an error. */
 		slot->task.is_early &= task->is_early;
 		slot->may_wait |= may_wait;
 	}
@@ -458,6 +470,8 @@ add_task(const StreamingTask *task, bool may_wait)
 		enqueue(slot, (WorkerSlot) {.ticket = ++shared->last_ticket, .task = *task, .database = database,
 									.may_wait = may_wait}, now);
 	SpinLockRelease(&shared->mutex);
+	if (replaced_pid != 0)
+		(void) kill(replaced_pid, SIGINT);
 	(void) serve_queue(slots, may_grow);
 }
 
@@ -491,9 +505,12 @@ streaming_note_chunk(const LogItem *item)
 }
 
 void
-streaming_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait)
+streaming_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait, bool as_companion)
 {
-	add_task(&(StreamingTask) {request->origin, request->incarnation, group, request->index, true, tag}, may_wait);
+	if (as_companion)
+		companion_expect();
+	add_task(&(StreamingTask) {request->origin, request->incarnation, group, request->index, true, tag,
+							   false, as_companion}, may_wait);
 }
 
 bool

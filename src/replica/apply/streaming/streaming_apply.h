@@ -10,9 +10,10 @@
  * aborted if it blocks an entry, and the apply worker later applies the large transaction from the
  * log.  So these workers affect only latency.
  *
- * In single-primary mode, the same workers confirm DDL (confirm_request.h).  On a request they
- * apply the whole transaction, answer, and keep it open, so the DDL runs only once and the log
- * continues meanwhile.  Migrations come in series, so such a worker waits a while for the next one.
+ * The same workers confirm DDL and removed keys (confirm_request.h).  On a request they apply the whole
+ * transaction, answer, and keep it open, so the work is done only once and the log continues meanwhile.
+ * Migrations come in series, so such a worker waits a while for the next one, unless it has had to join
+ * the apply worker's lock group (ipc/apply/companion.h).
  *
  * Chunks may also arrive while the transaction still runs (transaction/commit/early_chunks.h).
  *
@@ -44,7 +45,7 @@ extern void streaming_note_chunk(const LogItem *item);
  * These are for the transaction of a request for confirmation.  Only one that may wait joins the queue
  * if workers are scarce.  It counts as started while it is there.
  */
-extern void streaming_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait);
+extern void streaming_start(const LogItem *request, uint64 group, uint32 tag, bool may_wait, bool as_companion);
 extern bool streaming_is_started(const LogItem *request, uint64 group);
 extern void streaming_cancel(const LogItem *request, uint64 group);
 
@@ -108,6 +109,7 @@ typedef struct StreamingTask
 	bool		is_for_request; /* it was started by a request for confirmation */
 	uint32		database_tag;
 	bool		is_early;		/* it was started before the transaction's COMMIT */
+	bool		is_companion;	/* see ipc/apply/companion.h */
 } StreamingTask;
 
 /* Attaches this process to its slot until it exits.  Returns false if the task is gone. */
