@@ -32,10 +32,11 @@ CREATE TABLE indexed (id int PRIMARY KEY);
 CREATE TABLE plan (id int PRIMARY KEY, n int);
 CREATE TABLE loaded (id int PRIMARY KEY, body text);
 CREATE UNIQUE INDEX ON loaded (pass(id));
+CREATE UNIQUE INDEX ON plan (pass(n));
 CREATE UNIQUE INDEX ON busy (pass(id));
 INSERT INTO busy VALUES (1, 0), (2, 0);
 INSERT INTO indexed VALUES (-1);
-INSERT INTO plan VALUES (1, 0), (2, 0);
+INSERT INTO plan VALUES (1, 1), (2, 2);
 SQL
 $origin->replicate(qw(busy indexed plan loaded));
 $cluster->wait_applied;
@@ -63,12 +64,12 @@ my $load = q{INSERT INTO loaded SELECT g, repeat('x', 1500) FROM generate_series
 my $gate = 0;
 foreach my $case (
 	[ 'a unique index', 'CREATE UNIQUE INDEX ON indexed (pass(id))' ],
-	[ 'a rewrite', 'ALTER TABLE plan ALTER n TYPE bigint, ADD CHECK (id = 2 OR pass(id - 3) < 0)' ],
+	[ 'a rewrite', 'ALTER TABLE plan ALTER n TYPE bigint USING 4 * id - 6' ],
 	[ 'TRUNCATE with a load', "TRUNCATE loaded; INSERT INTO loaded VALUES (-3); $load" ],
 	[ 'a backfill', 'ALTER TABLE loaded ADD c text; UPDATE loaded SET c = body, id = CASE id WHEN -3 THEN -4 ELSE id END' ],
 	[   'a mixed migration with rules and key actions',
 		'INSERT INTO note VALUES (1); GRANT SELECT ON plan TO PUBLIC; DELETE FROM plan WHERE id = 2;
-		ALTER TABLE plan ADD CHECK (pass(id - 6) < 0)' ])
+		CREATE UNIQUE INDEX ON plan (pass(id - 6))' ])
 {
 	my ($name, $sql) = @$case;
 	begin_long_work(++$gate, $sql);

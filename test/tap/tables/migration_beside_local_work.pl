@@ -104,10 +104,16 @@ both_succeed('marking waits for a writer of a copy');
 # ---- deadlocks
 foreach my $case ([ 'TABLE plan', 'its lock' ], [ 'TABLE rate', 'the log' ])
 {
-	$migration->run('BEGIN; ALTER TABLE plan ALTER id TYPE bigint');
+	$migration->run('BEGIN; SELECT pg_sleep(0.3); ALTER TABLE plan ALTER id TYPE bigint');
 	$work->run('BEGIN; TABLE invoice');
 	$migration->send('COMMIT');
 	await_blocking(0);
+
+	# Only a dry run holds up the log.
+	QuorumCluster::wait_until('the dry run', sub { $other->sql(q{
+		SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE backend_type = 'quorum ahead';
+		SELECT count(*) FROM pg_stat_activity WHERE query ~ '^dry run' AND wait_event_type = 'Lock'}) =~ /1/ })
+	  if $case->[1] eq 'the log';
 	$origin->sql('INSERT INTO rate SELECT count(*) FROM rate');
 	like(outcome_of($work, $case->[0]), qr/^40(?:001|P01)$/, "a transaction that blocks a migration and waits for $case->[1] fails");
 	is($migration->outcome, '00000', 'and the migration commits');

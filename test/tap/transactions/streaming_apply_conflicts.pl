@@ -84,11 +84,13 @@ $holder = WaitingSession->new($far);
 $holder->run('BEGIN; LOCK TABLE indexed IN SHARE MODE');
 my $offset = -s $far->logfile;
 
-# In multi-primary mode a TRUNCATE is not applied before the final entry, so a worker that waits for its lock has that entry.
+# In multi-primary mode the worker aborts nobody for a TRUNCATE, and COMMIT waits only a while for it.
 $leader->sql(q{BEGIN; INSERT INTO whole SELECT i, repeat(md5(i::text), 10) FROM generate_series(50001, 70000) AS i;
 	TRUNCATE indexed; COMMIT}, timeout => 120);
 my $blockers = q{SELECT pg_blocking_pids(pid) FROM pg_stat_activity WHERE backend_type = 'quorum ahead' AND wait_event_type = 'Lock'};
-QuorumCluster::wait_until('the handover', sub { $far->sql($blockers) =~ /\d/ });
+my $final = $leader->sql('SELECT applied_index FROM quorum.status');
+QuorumCluster::wait_until('the handover',
+	sub { $far->sql("SELECT chosen_index >= $final FROM quorum.status") eq 't' && $far->sql($blockers) =~ /\d/ });
 is($far->sql($blockers), '{' . $holder->backend_pid . '}', 'a streaming worker is blocked at its final entry');
 my $requester = WaitingSession->new($far);
 $requester->send('SELECT quorum.resync()');
