@@ -62,10 +62,11 @@ _LOCAL_OBJECTS = """
                    UNION ALL SELECT conname, NULL FROM pg_constraint) objects
     WHERE relname ~ '^(local|kept)_n'"""
 
-# A resync saves the rows of a copy that differs, and reports that until they are dropped.  Nothing else may be there.
+# A resync saves the rows of a copy that differs, and reports that until they are dropped.  So does a late
+# node with the table that its upgrade has written.  Nothing else may be there.
 _SAVED_COPIES = """
     SELECT nspname FROM pg_namespace n JOIN pg_class ON relnamespace = n.oid
-    WHERE nspname ^@ 'set_aside_' GROUP BY 1 HAVING bool_and(relname ^@ 'copy')"""
+    WHERE nspname ^@ 'set_aside_' GROUP BY 1 HAVING bool_and(relname ~ '^(copy|ballast)')"""
 
 
 def read_shared_state(node):

@@ -282,6 +282,14 @@ suspended_table_before_write(Oid relid)
 	suspended_table_note_keys(relid);
 }
 
+bool
+suspended_table_is_unwritten(Oid relid)
+{
+	/* A subscription's rows fire no statement trigger. */
+	return run_for(psprintf("SELECT 1 WHERE NOT (%s) AND $1 NOT IN (SELECT srrelid FROM pg_subscription_rel)",
+							keys_are_noted_query), relid) != NULL;
+}
+
 char *
 suspended_table_had_row(Oid relid, const char *alias)
 {

@@ -227,20 +227,29 @@ suspension_require_definitions(const Marking *resumed)
 	return with_copy;
 }
 
-void
+List *
 suspension_leave_copies(void)
 {
 	List	   *relids = suspended_tables_list(REFERENCED_ALL);
+	List	   *older = NIL;
 	ListCell   *cell;
 
 	foreach(cell, relids)
 	{
 		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
-		referenced_rows_remember(lfirst_oid(cell), REFERENCES_WILL_BE_ALTERED);
+		if (suspended_table_is_unwritten(lfirst_oid(cell)))
+			older = lappend_oid(older, lfirst_oid(cell));
+		else
+			referenced_rows_remember(lfirst_oid(cell), REFERENCES_WILL_BE_ALTERED);
 	}
 	suspended_tables_release_all();
 	foreach(cell, relids)
 		replicated_table_leave_copy(lfirst_oid(cell), "copy");
+
+	/* Only now, or rule 5 would hide a key that has been reused since the resumption. */
+	foreach(cell, older)
+		referenced_rows_remember(lfirst_oid(cell), REFERENCES_ARE_OLDER);
+	return older;
 }
 
 /* ---- rule 4: joins ---- */

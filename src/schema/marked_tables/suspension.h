@@ -51,8 +51,11 @@ extern const char *suspension_stops_apply(const ErrorData *error);
  */
 extern List *suspension_require_definitions(const Marking *resumed);
 
-/* Makes the suspended tables outdated copies, which the resync fills in place (tables/definitions/name_conflicts.h). */
-extern void suspension_leave_copies(void);
+/*
+ * Makes the suspended tables outdated copies, which the resync fills in place (tables/definitions/name_conflicts.h).
+ * Returns the OIDs of those that have only older versions of the cluster's rows.
+ */
+extern List *suspension_leave_copies(void);
 
 /* ---- rule 4: joins ---- */
 

@@ -135,6 +135,27 @@ my $aside = $n3->sql(q{SELECT oid::regclass FROM pg_class
 	WHERE relnamespace = ('set_aside_' || 'plan'::regclass::oid)::regnamespace ORDER BY pg_class.oid DESC LIMIT 1});
 is($n3->sql("SELECT DISTINCT price FROM $aside"), 7, 'and sets its own aside');
 
+# ---- a table that the upgrade has not written is just an older copy
+$n1->sql(q{BEGIN; CREATE TABLE account (name text PRIMARY KEY, born int); INSERT INTO account VALUES ('ada', 1815), ('bob', 1);
+	SELECT quorum.replicate('account'); COMMIT});
+$cluster->wait_applied;
+$n3->sql(q{CREATE TABLE letter (account text REFERENCES account); INSERT INTO letter VALUES ('ada')});
+my $keep = 'SELECT quorum.resync(keep_references => true)';
+lose_n3();
+upgrade_without_n3('UPDATE plan SET price = price - 1', $resume);
+$n1->sql($_) foreach 'DELETE FROM account', q{INSERT INTO account VALUES ('ada', 2000)};
+$n3->start;
+n3_waits('a node has missed the reuse of a key');
+$n3->refuses('keeping references does not confirm an upgrade', $keep, '55000', qr/not upgraded yet/);
+$n3->sql("$local UPDATE plan SET price = price - 1");
+$n3->refuses('its local row does not pass to the new one', $resume, '23503', qr/letter.*keep_references/);
+is($n3->query($keep, timeout => 120)->{sqlstate}, '', 'unless the operator says so');
+$cluster->all_show('TABLE account', 'ada|2000', 'it has the present rows');
+is($n3->sql(q{SELECT to_regnamespace('set_aside_' || 'account'::regclass::oid)}), '', 'and has saved no older ones');
+$n3->sql('DROP TABLE letter');
+$n1->sql('TRUNCATE account; DROP TABLE account CASCADE');
+$cluster->wait_applied;
+
 # ---- shared migrations have followed the resumption
 $n3->sql('CREATE VIEW tariff AS SELECT price FROM plan');
 lose_n3();
