@@ -8,14 +8,20 @@
  */
 #include "postgres.h"
 
+#include "tcop/tcopprot.h"
+#include "utils/regproc.h"
+
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
+#include "log/entries/writeset.h"
 #include "schema/marked_tables/rule_constants.h"
+#include "schema/marked_tables/rule_statements.h"
 #include "tables/definitions/table_functions.h"
 #include "tables/definitions/table_rules.h"
 
 /* Each is longer than any name of a column or setting. */
 #define FUNCTIONS_KEY "the signature, hash, owner and source of a function that the table has begun to call"
+#define GRANTED_KEY "the signature of a function whose privileges the statement changes on all nodes"
 #define RULES_KEY "the definition of the table, whose rules the other nodes take in place of their own"
 
 /* This statement changes nothing here.  On a replica it checks that the role may give the table its owner. */
@@ -38,13 +44,25 @@ rule_constants_begin(DdlStatement *statement, Oid relid)
 		statement->functions = table_functions_list(relid);
 }
 
+/* On all nodes, after the statement. */
+static void
+note_new_trigger(Node *node, Oid relid)
+{
+	if (IsA(node, CreateTrigStmt))
+		table_rules_note_shared(relid, ((CreateTrigStmt *) node)->trigname);
+}
+
 void
 rule_constants_finish(DdlStatement *statement, Oid relid)
 {
 	Node	   *node = statement->node;
-	bool		brings = IsA(node, CreateTrigStmt) || IsA(node, CreatePolicyStmt) || IsA(node, AlterPolicyStmt);
+	bool		brings = IsA(node, CreateTrigStmt) || IsA(node, CreatePolicyStmt) || IsA(node, AlterPolicyStmt) ||
+		IsA(node, CreateFunctionStmt);
 	ListCell   *cell;
 
+	note_new_trigger(node, relid);
+	foreach(cell, rule_grants_on_functions(node) ? rule_granted_functions((GrantStmt *) node) : NIL)
+		ddl_record_add_constant(&statement->record, CONSTANTS_RULES, GRANTED_KEY, format_procedure_qualified(lfirst_oid(cell)));
 	foreach(cell, IsA(node, GrantStmt) ? NIL : table_functions_list(relid))
 	{
 		const TableFunction *function = lfirst(cell);
@@ -59,7 +77,7 @@ rule_constants_finish(DdlStatement *statement, Oid relid)
 
 	/* An event trigger may run other statements meanwhile. */
 	if (aligning != NULL && strcmp(aligning, statement->query) == 0)
-		ddl_record_add_constant(&statement->record, CONSTANTS_RULES, RULES_KEY, table_definition_with_rules(relid));
+		ddl_record_add_constant(&statement->record, CONSTANTS_RULES, RULES_KEY, table_rules_share(relid));
 }
 
 /* An ordinary statement gets the locks, the confirmation and the place in the history that the rules need. */
@@ -89,18 +107,43 @@ functions_in(const DdlRecord *record)
 	return table_functions_read(ddl_record_constants(record, CONSTANTS_RULES, FUNCTIONS_KEY));
 }
 
-void
-rule_constants_prepare(const DdlRecord *record)
+/* The other functions that the statement names are local to the origin. */
+static void
+aim_at_functions(GrantStmt *grant, const List *signatures)
 {
-	table_functions_create_missing(functions_in(record));
+	ListCell   *cell;
+
+	grant->targtype = ACL_TARGET_OBJECT;
+	grant->objtype = OBJECT_ROUTINE;
+	grant->objects = NIL;
+	foreach(cell, signatures)
+	{
+		List	   *parsed = pg_parse_query(psprintf("GRANT ALL ON ROUTINE %s TO PUBLIC", (char *) lfirst(cell)));
+
+		if (list_length(parsed) != 1 || !rule_grants_on_functions(linitial_node(RawStmt, parsed)->stmt))
+			writeset_malformed("not the signature of a function");
+		grant->objects = list_concat(grant->objects, ((GrantStmt *) linitial_node(RawStmt, parsed)->stmt)->objects);
+	}
+	if (grant->objects == NIL)
+		writeset_malformed("a GRANT without functions");
 }
 
 void
-rule_constants_apply(const DdlRecord *record, Oid relid)
+rule_constants_prepare(DdlStatement *statement)
 {
-	const char *definition = ddl_record_constant(record, CONSTANTS_RULES, RULES_KEY);
+	if (rule_grants_on_functions(statement->node))
+		aim_at_functions((GrantStmt *) statement->node,
+						 ddl_record_constants(&statement->record, CONSTANTS_RULES, GRANTED_KEY));
+	table_functions_create_missing(functions_in(&statement->record));
+}
 
-	table_functions_require(relid, functions_in(record));
+void
+rule_constants_apply(const DdlStatement *statement, Oid relid)
+{
+	const char *definition = ddl_record_constant(&statement->record, CONSTANTS_RULES, RULES_KEY);
+
+	note_new_trigger(statement->node, relid);
+	table_functions_require(relid, functions_in(&statement->record));
 	if (definition != NULL)
 		table_rules_take(relid, definition, RULE_LOSS_IS_LOGGED);
 }

@@ -3,8 +3,9 @@
  *	  What the record of a statement on marked tables says about their functions and rules.
  *
  * It lists each function that the table calls after the statement, but did not call in that form before.  A
- * replica refuses the statement if its own differs.  A policy or trigger also brings the functions that a
- * replica lacks.  The statement of quorum.align_rules() has the table's whole definition, for its rules.
+ * replica refuses the statement if its own differs.  A policy, trigger or new body also brings the functions
+ * that a replica lacks.  A GRANT on functions lists those that the tables call.  The statement of
+ * quorum.align_rules() has the table's whole definition, for its rules.
  *
  * Process: the client backend that runs the statement, and the apply workers that replay it.
  */
@@ -23,7 +24,7 @@ extern void rule_constants_finish(DdlStatement *statement, Oid relid);
 extern void rule_constants_align(Oid relid);
 
 /* On a replica, before and after the statement. */
-extern void rule_constants_prepare(const DdlRecord *record);
-extern void rule_constants_apply(const DdlRecord *record, Oid relid);
+extern void rule_constants_prepare(DdlStatement *statement);
+extern void rule_constants_apply(const DdlStatement *statement, Oid relid);
 
 #endif							/* QUORUM_RULE_CONSTANTS_H */

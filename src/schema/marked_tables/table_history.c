@@ -17,6 +17,7 @@
 
 #include "base/catalog/replicated_tables.h"
 #include "base/node/log_format.h"
+#include "base/node/workers.h"
 #include "base/util/error_names.h"
 #include "base/util/run_sql.h"
 #include "log/rows/type_labels.h"
@@ -126,7 +127,7 @@ table_history_store_marking(uint64 table_id)
 		return;
 	initStringInfo(&row.record);
 	writeset_put_table_create(&row.record, table_id, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid),
-							  table_definition_with_rules(relid));
+							  am_apply_worker ? table_definition_with_rules(relid) : table_rules_share(relid));
 	prepare_row(&row);
 	insert_row(&row);
 }

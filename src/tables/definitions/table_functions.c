@@ -12,8 +12,12 @@
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "base/catalog/replicated_schemas.h"
+#include "base/catalog/replicated_tables.h"
+#include "base/catalog/suspended_tables.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/pinned_catalog.h"
@@ -60,6 +64,51 @@ table_functions_list(Oid relid)
 													" ORDER BY oid", relid));
 }
 
+/* A suspended table has the trigger of a copy. */
+static const char uses_query[] =
+	WITH_USED_OBJECTS("SELECT relation::oid FROM quorum.replicated_table AS t WHERE schema_name <> 'quorum'"
+					  " AND NOT EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name IN (t.schema_name, ''))"
+					  " UNION SELECT tgrelid FROM pg_trigger WHERE tgname = '" COPY_TRIGGER_NAME "'")
+	" SELECT relid, id FROM used WHERE class = 'pg_proc'::regclass AND " IS_NOT_OF_EXTENSION("class", "id");
+
+List *
+table_functions_in_use(void)
+{
+	List	   *values = NIL;
+	List	   *uses = NIL;
+
+	if (replicated_or_suspended_tables_exist() && !database_is_replicated())
+		values = table_catalog_query(uses_query, InvalidOid);
+	for (int i = 0; i < list_length(values); i += 2)
+	{
+		Oid			relid = atooid(list_nth(values, i));
+		Oid			function = atooid(list_nth(values, i + 1));
+
+		if (relation_is_marked_or_suspended(relid) && !schema_is_replicated(get_func_namespace(function)))
+			uses = lappend_oid(lappend_oid(uses, relid), function);
+	}
+	return uses;
+}
+
+List *
+table_functions_callers(const List *uses, Oid function)
+{
+	List	   *relids = NIL;
+
+	for (int i = 0; i < list_length(uses); i += 2)
+		if (list_nth_oid(uses, i + 1) == function)
+			relids = lappend_oid(relids, list_nth_oid(uses, i));
+	return relids;
+}
+
+List *
+table_functions_privileges(Oid relid)
+{
+	return table_catalog_query("SELECT DISTINCT signature, CASE WHEN grantee <> 0 THEN pg_get_userbyid(grantee) END"
+							   " FROM (" TABLE_FUNCTIONS ") AS f JOIN pg_proc USING (oid),"
+							   " aclexplode(coalesce(proacl, acldefault('f', proowner))) WHERE grantee <> proowner", relid);
+}
+
 const TableFunction *
 table_functions_find(const List *functions, const char *signature)
 {
@@ -69,6 +118,12 @@ table_functions_find(const List *functions, const char *signature)
 		if (strcmp(((TableFunction *) lfirst(cell))->signature, signature) == 0)
 			return lfirst(cell);
 	return NULL;
+}
+
+static bool
+is_missing(const TableFunction *function)
+{
+	return internal_query_value("SELECT to_regprocedure($1)", TEXT_PARAMETER(function->signature)) == NULL;
 }
 
 static void
@@ -110,8 +165,7 @@ table_functions_create_missing(const List *wanted)
 		Oid			owner = is_ordinary ? get_role_oid(function->owner, true) : BOOTSTRAP_SUPERUSERID;
 
 		/* An ordinary role's code must not come to belong to a superuser of the same name. */
-		if (function->source[0] != '\0' && OidIsValid(owner) && superuser_arg(owner) != is_ordinary &&
-			internal_query_value("SELECT to_regprocedure($1)", TEXT_PARAMETER(function->signature)) == NULL)
+		if (function->source[0] != '\0' && OidIsValid(owner) && superuser_arg(owner) != is_ordinary && is_missing(function))
 			create_function(function->source, owner);
 	}
 }
@@ -122,12 +176,20 @@ table_functions_require(Oid relid, const List *wanted)
 	List	   *functions = wanted != NIL ? table_functions_list(relid) : NIL;
 	ListCell   *cell;
 
-	foreach(cell, functions)
+	foreach(cell, wanted)
 	{
 		const TableFunction *function = lfirst(cell);
-		const TableFunction *there = table_functions_find(wanted, function->signature);
+		const TableFunction *here = table_functions_find(functions, function->signature);
 
-		if (there != NULL && strcmp(function->hash, there->hash) != 0)
+		/* The server does not look for what a quoted body calls until that runs. */
+		if (here == NULL && is_missing(function))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_FUNCTION),
+					 errmsg("function %s, which table %s calls, does not exist",
+							function->signature, qualified_name_of(relid)),
+					 errdetail("The function cannot be copied from another node."),
+					 errhint("Create it on every node first.")));
+		if (here != NULL && strcmp(function->hash, here->hash) != 0)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("function %s, which table %s calls, is not the same on all nodes",

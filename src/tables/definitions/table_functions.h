@@ -3,8 +3,9 @@
  *	  The functions that the shared parts of a marked table call, which must be the same on all nodes.
  *
  * Those parts are its defaults, constraints, unique indexes, policies, shared triggers and column types.
- * Functions of extensions do not count.  The calls are taken from pg_depend, which does not show what a body
- * in quotes calls.  schema/marked_tables/rule_statements.c follows the same edges in the other direction.
+ * Functions of extensions do not count.  The calls are taken from pg_depend, and from the text of quoted bodies.
+ * There a name before a parenthesis stands for all functions of that name.  Without a schema, these are looked
+ * for in the caller's own schema, in its search_path setting, and in public.
  *
  * Process: any, inside a transaction.
  */
@@ -22,6 +23,32 @@
 	"NOT EXISTS (SELECT FROM pg_seclabel WHERE (classoid, objoid, provider)" \
 	" = (" class ", " object ", '" LOCAL_OBJECT_PROVIDER "'))"
 
+#define IS_NOT_OF_EXTENSION(class, object) \
+	"NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (" class ", " object ", 'e'))"
+
+#define NAME_PATTERN "(?:\"[^\"]+\"|[[:alpha:]_][[:alnum:]_$]*)"
+
+/* Defines `used`: the shared parts of the tables that a query lists, and all that these call or consist of. */
+#define WITH_USED_OBJECTS(tables) \
+	"WITH RECURSIVE used (relid, class, id) AS (SELECT relid, part.* FROM (" tables ") AS tables (relid)," \
+	" LATERAL (SELECT 'pg_class'::regclass::oid, relid UNION ALL SELECT classid, objid FROM pg_depend" \
+	"  WHERE (refclassid, refobjid) = ('pg_class'::regclass, relid) AND deptype IN ('a', 'i')" \
+	"  AND classid = ANY ('{pg_attrdef, pg_constraint, pg_policy, pg_trigger}'::regclass[])" \
+	"  AND " IS_NOT_LABELED_LOCAL("classid", "objid") " UNION ALL SELECT 'pg_class'::regclass, indexrelid" \
+	"  FROM pg_index WHERE indrelid = relid AND indisunique AND indisvalid) AS part (class, id)" \
+	" UNION SELECT relid, next.* FROM used, LATERAL (SELECT refclassid, refobjid FROM pg_depend" \
+	"  WHERE (classid, objid) = (class, id) AND refclassid = ANY ('{pg_proc, pg_operator, pg_type}'::regclass[])" \
+	"  UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE class = 'pg_type'::regclass AND contypid = id" \
+	"  UNION ALL SELECT callee.tableoid, callee.oid FROM pg_proc AS caller," \
+	"   regexp_matches(caller.prosrc, '((?:" NAME_PATTERN "[.])?" NAME_PATTERN ")[[:space:]]*[(]', 'g') AS calls (call)," \
+	"   parse_ident(call[1]) AS path, LATERAL (SELECT tableoid, * FROM pg_proc" \
+	"    WHERE proname = path[cardinality(path)]::name OFFSET 0) AS callee JOIN pg_namespace AS n ON n.oid = callee.pronamespace" \
+	"  WHERE class = 'pg_proc'::regclass AND caller.oid = id AND " IS_NOT_OF_EXTENSION("class", "id") \
+	"  AND callee.oid >= 16384 AND callee.prorettype <> 'trigger'::regtype" \
+	"  AND CASE cardinality(path) WHEN 2 THEN nspname = path[1]" \
+	"   ELSE n.oid = caller.pronamespace OR nspname = 'public' OR EXISTS (SELECT FROM unnest(caller.proconfig) AS setting" \
+	"    WHERE quote_ident(nspname) = ANY (string_to_array(substring(setting, '^search_path=(.*)'), ', '))) END) AS next)"
+
 /*
  * A query for the `oid` and the fields of TableFunction, for each function of table $1.
  *
@@ -31,14 +58,7 @@
  * a function counts too, and whether everybody may call it.
  */
 #define TABLE_FUNCTIONS \
-	"WITH RECURSIVE used (class, id) AS (SELECT 'pg_class'::regclass::oid, $1::oid" \
-	" UNION SELECT classid, objid FROM pg_depend WHERE (refclassid, refobjid) = ('pg_class'::regclass, $1::oid)" \
-	"  AND deptype IN ('a', 'i') AND " IS_NOT_LABELED_LOCAL("classid", "objid") \
-	"  AND classid = ANY ('{pg_attrdef, pg_constraint, pg_policy, pg_trigger}'::regclass[])" \
-	" UNION SELECT 'pg_class'::regclass, indexrelid FROM pg_index WHERE indrelid = $1::oid AND indisunique AND indisvalid" \
-	" UNION SELECT next.* FROM used, LATERAL (SELECT refclassid, refobjid FROM pg_depend" \
-	"  WHERE (classid, objid) = (class, id) AND refclassid = ANY ('{pg_proc, pg_operator, pg_type}'::regclass[])" \
-	"  UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE class = 'pg_type'::regclass AND contypid = id) AS next)" \
+	WITH_USED_OBJECTS("SELECT $1::oid") \
 	" SELECT f.oid, f.oid::regprocedure::text AS signature, encode(sha256(convert_to(concat_ws(' '," \
 	"  prosecdef, proisstrict, provolatile, proconfig, prosrc," \
 	"  (SELECT (CASE WHEN rolsuper THEN '' ELSE rolname END, has_function_privilege('public', f.oid, 'EXECUTE'))" \
@@ -47,10 +67,10 @@
 	"  prosecdef AND prorettype = 'trigger'::regtype AND has_function_privilege(" \
 	"   (SELECT relowner FROM pg_class WHERE oid = $1::oid), f.oid, 'EXECUTE')), 'UTF8')), 'hex') AS hash," \
 	" (SELECT CASE WHEN rolsuper THEN '' ELSE rolname END FROM pg_roles WHERE oid = proowner) AS owner," \
-	" CASE WHEN prokind = 'f' AND NOT prosecdef AND proacl IS NULL AND lanpltrusted" \
+	" CASE WHEN prokind IN ('f', 'p') AND NOT prosecdef AND proacl IS NULL AND lanpltrusted" \
 	"  THEN pg_get_functiondef(f.oid) ELSE '' END AS source" \
 	" FROM used JOIN pg_proc AS f ON (f.tableoid, f.oid) = (class, id) JOIN pg_language AS l ON l.oid = prolang" \
-	" WHERE NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (class, id, 'e'))"
+	" WHERE " IS_NOT_OF_EXTENSION("class", "id")
 
 /*
  * Another node creates a missing function as its owner, with the default privileges.  So there is no source if
@@ -70,13 +90,25 @@ extern List *table_functions_read(const List *values);
 /* TableFunction *, the oldest first. */
 extern List *table_functions_list(Oid relid);
 
+/*
+ * The marked and suspended tables that call any function outside of a replicated schema.  Returns OIDs in
+ * pairs: a table, and then a function.
+ */
+extern List *table_functions_in_use(void);
+
+/* The tables of those pairs that call this function. */
+extern List *table_functions_callers(const List *uses, Oid function);
+
+/* The signature and a role that may execute it (NULL for PUBLIC), in turn, for the functions of the table. */
+extern List *table_functions_privileges(Oid relid);
+
 /* Returns NULL if the list has no function with that signature. */
 extern const TableFunction *table_functions_find(const List *functions, const char *signature);
 
 /* The next two take another node's list.  The first needs a superuser, and skips a function whose owner is missing. */
 extern void table_functions_create_missing(const List *wanted);
 
-/* Raises an error if the table calls one of these functions, and its hash is different here. */
+/* Raises an error if one of these functions is missing, or if the table calls it and its hash is different here. */
 extern void table_functions_require(Oid relid, const List *wanted);
 
 /* Runs a query on the catalogs for table $1, as of now or of the pinned snapshot.  Returns all values, row by row. */

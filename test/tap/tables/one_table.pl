@@ -173,6 +173,10 @@ $first->sql('SELECT quorum.resume_tables()');
 check_column('a resumption', 'resumed', $second);
 
 # ---- downtime
+my $trigger = 'AFTER INSERT ON gapped EXECUTE FUNCTION nothing()';
+$first->sql("CREATE TRIGGER dropped $trigger; CREATE TRIGGER old_name $trigger");
+$away->sql("SET quorum.ddl = 'local'; CREATE TRIGGER own $trigger");
+$cluster->wait_applied;
 $away->stop;
 $first->sql(setting_up('logged', @possible));
 
@@ -180,6 +184,7 @@ $first->sql(setting_up('logged', @possible));
 $_->sql('CREATE ROLE stranger') foreach $first, $second;
 $first->sql('GRANT SELECT ON gate TO stranger;' . setting_up('replayed', @possible) . setting_up('gapped', @possible));
 $first->sql('GRANT DELETE ON replayed, gapped TO clerk');
+$first->sql('DROP TRIGGER dropped ON gapped; ALTER TRIGGER old_name ON gapped RENAME TO new_name');
 $cluster->wait_applied;
 $_->sql(q{DELETE FROM quorum.table_ddl WHERE statement ~ 'gapped' AND statement !~ 'replayed'}) foreach $first, $second;
 $away->start;
@@ -193,11 +198,14 @@ $away->sql('SELECT quorum.resync()', timeout => 120);
 check_column('the log', 'logged', $away);
 check_column('a resync', 'replayed', $away);
 check_column('a resync with a gap in the history', 'gapped', $away);
+is($away->sql(q{SELECT array_agg(tgname ORDER BY tgname) FROM pg_trigger WHERE tgrelid = 'gapped'::regclass AND NOT tgisinternal}),
+	'{d,k,new_name,own,t}', "the gap leaves the node its own trigger, but none that the others have dropped or renamed");
 
 # ---- a join
 my $new = $cluster->add_instance('n4');
 prepare_server($new);
 $new->sql(on('parent', "$create;") . on('kept', "$create;") . setting_up('kept', @structure) . 'GRANT DELETE ON kept TO clerk');
+$new->sql('SELECT quorum.resume_tables()');    # it has had the upgrade of the suspension above
 my $joining = sprintf(q{SELECT quorum.join_cluster('n4', '%s', '%s'}, $new->peer_conninfo, $first->peer_conninfo);
 $new->refuses('a join that would take a privilege away', "$joining)", '55000', qr/would lose these rules: GRANT DELETE/);
 $new->sql("$joining, overwrite => true)", timeout => 120);

@@ -94,11 +94,48 @@ $cluster->all_show(q{SELECT has_table_privilege('guest', 'counted', 'SELECT')}, 
 
 $leader->sql(q{CREATE FUNCTION admits() RETURNS bool STABLE LANGUAGE sql AS 'SELECT true';
 	CREATE POLICY admitted ON counted USING (admits()); ALTER FUNCTION admits SECURITY DEFINER});
-$leader->refuses("on one node: $_", "REVOKE ALL ON $_ FROM PUBLIC", '0A000', qr/SECURITY DEFINER function of/)
-  foreach 'FUNCTION admits', 'ALL ROUTINES IN SCHEMA public';
-$leader->sql("$local REVOKE ALL ON FUNCTION admits FROM PUBLIC");
-is($leader->sql(q{SELECT count(*) FROM quorum.verify_schema() WHERE outcome = 'differs'}), 1, 'a node that lacks it differs');
-$follower->sql("$local REVOKE ALL ON FUNCTION admits FROM PUBLIC");
+my $differences = q{SELECT count(*) FROM quorum.verify_schema() WHERE outcome = 'differs'};
+my $may_call = q{SELECT has_function_privilege('guest', 'admits()', 'EXECUTE')};
+$leader->sql('REVOKE ALL ON FUNCTION admits FROM PUBLIC');
+$cluster->all_show($may_call, 'f', 'a REVOKE on a function of the table is shared');
+$follower->sql(q{CREATE FUNCTION apart() RETURNS int RETURN 1; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO guest});
+$cluster->all_show($may_call, 't', 'and so is a GRANT on all functions');
+is($leader->sql(q{SELECT proacl FROM pg_proc WHERE proname = 'nothing'}), '', 'which leaves the local ones of other nodes alone');
+$leader->refuses("a role's REVOKE on another's function", 'SET ROLE app; REVOKE ALL ON FUNCTION admits FROM guest', '42501',
+	qr/must be owner of function/);
+$leader->sql("$local REVOKE ALL ON FUNCTION admits FROM guest");
+is($leader->sql($differences), 1, 'a local one is a difference');
+$leader->sql('REVOKE ALL ON FUNCTION admits FROM guest');
+is($leader->sql($differences), 0, 'until it is repeated for all');
+
+# ---- functions that only a quoted body calls
+my $rate = q{CREATE OR REPLACE FUNCTION rate() RETURNS int LANGUAGE sql AS 'SELECT %d'};
+my $stamp = q{CREATE OR REPLACE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := %s; RETURN NEW; END'};
+sub stamped { return $follower->sql('INSERT INTO priced DEFAULT VALUES RETURNING n'); }
+$leader->sql(q{CREATE TABLE priced (id serial PRIMARY KEY, n int); SELECT quorum.replicate('priced')});
+$leader->sql(sprintf("$rate; $stamp;", 1, 'Rate ()') . 'CREATE TRIGGER stamp BEFORE INSERT ON priced FOR EACH ROW EXECUTE FUNCTION stamp()');
+$cluster->wait_applied;
+is(stamped(), 1, 'a trigger brings them');
+$leader->sql(sprintf($rate, 2));
+$cluster->wait_applied;
+is(stamped(), 2, 'replacing one is shared');
+$leader->refuses('dropping one', 'DROP FUNCTION rate', '0A000', qr/cannot drop a function of replicated table "priced"/);
+$leader->sql(q{CREATE FUNCTION "Tax"() RETURNS int LANGUAGE sql AS 'SELECT rate() * 10';} . sprintf($stamp, 'public."Tax"()'));
+$cluster->wait_applied;
+is(stamped(), 20, 'a new body brings its own');
+$leader->sql('CREATE FUNCTION secret() RETURNS int SECURITY DEFINER RETURN 1');
+$leader->refuses('one that cannot be brought', sprintf($stamp, 'secret()'), '42883', qr/secret\(\).* does not exist/);
+$follower->sql('CREATE FUNCTION secret() RETURNS int SECURITY DEFINER RETURN 2');
+$leader->refuses('one that differs', sprintf($stamp, 'secret()'), '55000', qr/secret\(\).* is not the same on all nodes/);
+foreach my $node ($cluster->nodes)
+{
+	$node->sql('CREATE FUNCTION rate(int) RETURNS int RETURN 3');
+	is($leader->sql($differences), 2, 'an overload on one node is a difference, and so is its privilege');
+	$node->sql(q{SELECT quorum.align_rules('priced')});
+	is($leader->sql($differences), 0, 'which align_rules() ends');
+	$leader->sql('ALTER FUNCTION rate(int) RENAME TO unused_on_' . $node->name);
+	$cluster->wait_applied;
+}
 
 $leader->sql('CREATE TABLE tally (id int REFERENCES counted); ALTER TABLE counted DISABLE TRIGGER ALL');
 $follower->sql('ALTER TABLE counted ENABLE TRIGGER ALL');
