@@ -8,6 +8,7 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_namespace.h"
 #include "common/hashfn.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
@@ -145,7 +146,7 @@ former_table_was_local(Oid relid)
 /* Without the tables whose rows stay local in a replicated schema too, and which the record thus lacks. */
 static const char schema_tables_query[] =
 	"SELECT c.oid FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace"
-	" WHERE $1 IN (nspname, '') AND c.oid >= 16384 AND relkind = 'r' AND relpersistence = 'p'"
+	" WHERE $1 IN (nspname, '') AND nspname <> 'quorum' AND c.oid >= 16384 AND relkind = 'r' AND relpersistence = 'p'"
 	" AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))"
 	" AND NOT EXISTS (SELECT FROM pg_seclabel WHERE (classoid, objoid) IN ((c.tableoid, c.oid), (n.tableoid, n.oid))"
 	"  AND (provider = '" LOCAL_OBJECT_PROVIDER "' OR label = 'local rows'))";
@@ -178,15 +179,20 @@ former_tables_save_rows(const List *schemas)
 	{
 		const char *name = ((const SchemaRecord *) lfirst(schema))->schema_name;
 
-		/* Where the whole database is replicated, a node is a replica, and keeps nothing of its own. */
-		foreach(table, name[0] != '\0' ? internal_query_texts(schema_tables_query, TEXT_PARAMETER(name)) : NIL)
+		foreach(table, internal_query_texts(schema_tables_query, TEXT_PARAMETER(name)))
 		{
 			Oid			relid = atooid(lfirst(table));
+			Oid			aside;
 
 			/* This keeps writers out, and admits the pg_dump that compares the definitions next. */
 			LockRelationOid(relid, ExclusiveLock);
 			if (get_rel_name(relid) != NULL && replicated_table_by_relid(relid) == NULL)
 				name_conflict_save_rows_without_types(relid);
+
+			/* The copy of a whole database replaces every schema that is not local. */
+			aside = get_namespace_oid(psprintf(ASIDE_FORMAT, relid), true);
+			if (name[0] == '\0' && OidIsValid(aside))
+				object_make_local(NamespaceRelationId, aside);
 		}
 	}
 }

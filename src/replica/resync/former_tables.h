@@ -42,7 +42,7 @@ extern bool former_table_was_local(Oid relid);
 /* Raises an error if such a table is in one of the donor's schemas (SchemaRecord), whose copy would replace it. */
 extern void former_tables_protect_local(const List *schemas);
 
-/* For a join with overwrite: sets aside the rows of the local tables in those schemas. */
+/* For a join with overwrite, or a rejoin after a recovery: sets aside the rows of the local tables in those schemas. */
 extern void former_tables_save_rows(const List *schemas);
 
 #endif							/* QUORUM_FORMER_TABLES_H */

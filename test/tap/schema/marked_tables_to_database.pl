@@ -79,6 +79,8 @@ like($in_the_way->{stderr}, qr/HINT:.*overwrite => true/, 'and it is told how ro
 $n4->sql('DROP TABLE own');
 like(joins($n4, $leader, ', overwrite => true'), qr/90 rows kept, 10 copied, 1 deleted/, 'rows that are the same are kept');
 $cluster->assert_same_digest('t');
+my $aside = $n4->sql(q{SELECT 'set_aside_' || 't'::regclass::oid});
+is($n4->sql("SELECT count(*) FROM $aside.t WHERE id = 1000"), 1, 'and the others are set aside');
 
 # ---- two of three are lost
 $n4->sql('SELECT quorum.leave_cluster()');

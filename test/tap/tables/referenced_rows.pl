@@ -171,6 +171,9 @@ joins_after("CALL quorum.rejoin_cluster($arguments)",
 	q{SET quorum.ddl = 'local';
 	WITH renumbered AS (UPDATE users SET id = 40 WHERE id = 4) UPDATE api_key SET owner = 40 WHERE owner = 4},
 	'a rejoin after a recovery waits');
+my $aside = $n3->sql(q{SELECT 'set_aside_' || 'users'::regclass::oid});
+my @saved = split /\n/, $n3->sql("SELECT oid::regclass FROM pg_class WHERE relnamespace = '$aside'::regnamespace ORDER BY pg_class.oid");
+is($n3->sql("SELECT id FROM $saved[-1] WHERE name = 'lost'"), 40, 'and sets aside the row that the recovery has lost');
 
 $page->assert_all_used;
 done_testing();
