@@ -32,7 +32,9 @@ my $functions = qq{
 	CREATE CAST (text AS coded) WITHOUT FUNCTION;
 	CREATE FUNCTION helper(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT n';
 	CREATE FUNCTION inlined(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT helper(n)';
-	CREATE FUNCTION opaque(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN helper(n); END'};
+	CREATE FUNCTION calling(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN abs(helper(n)); END';
+	CREATE FUNCTION opaque(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql
+		AS 'BEGIN EXECUTE ''SELECT helper('' || n || '')'' INTO n; RETURN n; END'};
 $_->sql($functions) foreach $cluster->nodes;
 
 # ---- an input function that reads a table
@@ -115,6 +117,8 @@ $origin->refuses("a marking, if another server's copy has such an index", q{SELE
 	qr/An index of the table there fails.*helper/);
 $other->sql('DROP INDEX earlier');
 $origin->sql(q{SELECT quorum.replicate('shop')});
+$other->refuses('an index on one server, before there is a row to try', 'CREATE INDEX ON shop (calling(n))', '42883',
+	qr/calls helper\(\) without a schema/);
 index_cases('marked tables');
 ok($origin->query('CREATE TABLE own AS SELECT 1 AS n; CREATE INDEX ON own (inlined(n)); DROP TABLE own')->{ok},
 	'a local table may have any index');

@@ -32,6 +32,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
 #include "base/util/as_other_node.h"
+#include "base/util/internal_query.h"
 #include "base/util/relation_cache.h"
 #include "log/rows/table_rows.h"
 #include "transaction/capture/checks/index_check.h"
@@ -333,6 +334,29 @@ add_dependent_relations(List *relids, Oid function)
 	return relids;
 }
 
+/* A function of index $1 without a search path, and a name outside of pg_catalog that its body calls without a schema. */
+static const char unqualified_call_query[] =
+	"SELECT format('Function %s calls %s() without a schema.', f.oid::regprocedure, call[1]) FROM pg_depend"
+	" JOIN pg_proc AS f ON (f.tableoid, f.oid) = (refclassid, refobjid),"
+	" regexp_matches(lower(prosrc), '--[^\n]*|''[^'']*''|[.\"][[:alnum:]_]+|([[:alnum:]_]+)[[:space:]]*[(]', 'g') AS call"
+	" WHERE (classid, objid) = ('pg_class'::regclass, $1) AND coalesce(proconfig::text, '') !~ 'search_path='"
+	" AND (SELECT bool_and(pronamespace <> 'pg_catalog'::regnamespace) FROM pg_proc WHERE proname = call[1]::name)";
+
+/* A node that lacks a marked table's index writes rows without trying it, and there may be none to try yet. */
+static void
+refuse_unqualified_call(Oid index)
+{
+	char	   *call = internal_query_value(unqualified_call_query, OID_PARAMETER(index));
+
+	if (call != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_FUNCTION),
+				 errmsg("index \"%s\" would fail on the rows of other nodes, where only pg_catalog is searched",
+						get_rel_name(index)),
+				 errdetail_internal("%s", call),
+				 errhint("Qualify the name, or use ALTER FUNCTION ... SET search_path.")));
+}
+
 /* Does nothing unless the relation is an index of a replicated table. */
 static void
 check_index(Oid index, bool is_new)
@@ -360,6 +384,8 @@ check_index(Oid index, bool is_new)
 		}
 		PushActiveSnapshot(GetTransactionSnapshot());
 		check_rows(relation, list_make1_oid(index), most_rows);
+		if (is_new && relation_is_marked(relid))
+			refuse_unqualified_call(index);
 		PopActiveSnapshot();
 	}
 	table_close(relation, AccessShareLock);
