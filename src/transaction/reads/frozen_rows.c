@@ -145,7 +145,8 @@ refuse_if_frozen_copy(void)
 			 errdetail("The database is not replicated, and is read-only on a node that was copied from "
 					   "another server. Changes of the original do not arrive here."),
 			 errhint("Connect to the node that has the original, or replicate all databases. "
-					 "SET quorum.read_consistency = 'local' reads what this node has.")));
+					 "SET quorum.read_consistency = 'local' reads what this node has. If this is the "
+					 "original, set that with ALTER DATABASE.")));
 }
 
 /* ---- the checks ---- */
