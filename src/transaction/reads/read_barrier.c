@@ -126,12 +126,25 @@ serves_request(void)
 		(debug_query_string != NULL || fast_path_at == GetCurrentStatementStartTimestamp());
 }
 
-/* Outside any statement, the parser, the planner, Bind and the fast path run code. */
+/* Outside any statement, the parser, the planner, Bind and the fast path run code, and so do deferred triggers. */
 pg_attribute_hot static void
 note_code_before_statement(void)
 {
-	if (nesting_level == 0 && ActivePortal == NULL && serves_request() && !in_trigger())
-		statement_prepare();
+	static LocalTransactionId synced = InvalidLocalTransactionId;
+
+	if (nesting_level != 0 || ActivePortal != NULL)
+		return;
+	if (!in_trigger())
+	{
+		if (serves_request())
+			statement_prepare();
+	}
+	else if (MyBackendType == B_BACKEND && debug_query_string == NULL && synced != LOCAL_XID(MyProc))
+	{
+		/* Sync ends a pipeline as COMMIT would, perhaps long after its last statement has waited. */
+		synced = LOCAL_XID(MyProc);
+		statement_begin();
+	}
 }
 
 /*
@@ -307,10 +320,11 @@ insert_waits_first(void)
 	return writer_is_multi_primary() && lags_visibly() && read_lease_is_held();
 }
 
+/* Also where reads may be stale: the pollers on other nodes rely on it, and a write needs the quorum anyway. */
 static bool
 values_must_rise(void)
 {
-	return reads_are_linearizable() && writer_is_multi_primary() && interleaving_is_in_force() &&
+	return !am_apply_worker && in_quorum_database() && writer_is_multi_primary() && interleaving_is_in_force() &&
 		!sql_is_running() && !creating_extension && !IsParallelWorker();
 }
 
@@ -356,6 +370,8 @@ note_started(const QueryDesc *query)
 	if (may_draw && !statement_has_waited() &&
 		((values_must_rise() && plan_uses_replicated_sequence(plan)) || insert_lacks_wait(plan)))
 		wait_before_writing();
+	if (may_draw && (local_effects_sequence_calls() & SEQUENCE_CALL_NEXTVAL) != 0 && values_must_rise())
+		sequence_order_refuse_unowned(plan);
 	sequence_order_note_start(may_draw);
 	if (!advisory_locks_may_be_held())
 		return;
@@ -608,6 +624,7 @@ barrier_run(QueryCall *call)
 void
 barrier_before_key_check(const PlannedStmt *plan)
 {
+	note_code_before_statement();
 	if (may_need_late_barrier() && !(alters_table && plan_blocks_apply(plan)))
 		late_barrier_key_check();
 	if (first_snapshot_has_gap())

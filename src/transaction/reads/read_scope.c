@@ -415,6 +415,18 @@ validates_local_key(const AlterTableStmt *statement)
 	return false;
 }
 
+/* TRUNCATE conflicts with every write to its tables that this node has yet to apply. */
+static bool
+truncate_needs_read_barrier(const TruncateStmt *statement)
+{
+	ListCell   *cell;
+
+	foreach(cell, writer_is_multi_primary() ? statement->relations : NIL)
+		if (has_replicated_rows(RangeVarGetRelid(lfirst_node(RangeVar, cell), NoLock, true)))
+			return true;
+	return false;
+}
+
 bool
 utility_needs_read_barrier(Node *statement)
 {
@@ -422,6 +434,8 @@ utility_needs_read_barrier(Node *statement)
 	{
 		case T_CopyStmt:
 			return shared_tables_exist() && copy_needs_read_barrier((CopyStmt *) statement);
+		case T_TruncateStmt:
+			return shared_tables_exist() && truncate_needs_read_barrier((TruncateStmt *) statement);
 		case T_CallStmt:
 			return replicated_data_exists() && !barrier_is_deferred() &&
 				get_func_namespace(((CallStmt *) statement)->funcexpr->funcid) != get_namespace_oid("quorum", true);

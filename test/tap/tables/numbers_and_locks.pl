@@ -7,6 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
 use WaitingSession;
+use WireClient;
 
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', conf => "quorum.check_interval = 0\n");
 my ($n1, $n2) = $cluster->nodes;
@@ -29,6 +30,7 @@ $_->sql(join('', 'CREATE TABLE own (id serial);', map { "CREATE SEQUENCE ${_}_se
 $n1->sql(join('', map { "CREATE TABLE $_ (id serial PRIMARY KEY, number int DEFAULT nextval('${_}_seq'));" } @custom));
 $n1->sql(sprintf(q{SELECT quorum.replicate_tables('{event, ident, booking, %s}')}, join(',', @custom)));
 $cluster->wait_applied;
+$n2->sql(q{CREATE FUNCTION next_event() RETURNS int LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('event_id_seq'); END $$});
 my ($one, $neighbor, $two) = map { WaitingSession->new($_) } $n1, $n1, $n2;
 
 sub outcome
@@ -50,6 +52,8 @@ foreach my $case (
 	[ 'event', 'BEGIN', 'INSERT INTO event DEFAULT VALUES RETURNING id' ],
 	[ 'ident', 'BEGIN', 'INSERT INTO ident DEFAULT VALUES RETURNING id' ],
 	[ 'ident', 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1', 'INSERT INTO ident DEFAULT VALUES RETURNING id' ],
+	[ 'event', 'BEGIN; SET LOCAL quorum.read_consistency = local', 'INSERT INTO event DEFAULT VALUES RETURNING id' ],
+	[ 'event', 'BEGIN', 'SELECT next_event()' ],
 	[ 'event', 'BEGIN', q{SELECT nextval('event_id_seq')} ])
 {
 	my ($table, $begin, $statement) = @$case;
@@ -70,6 +74,37 @@ $n2->without_apply(sub {
 	draw($one, 'event');
 	is(outcome($two, 'SELECT pg_advisory_xact_lock(1); INSERT INTO own DEFAULT VALUES'), '00000', 'local work does not wait');
 });
+
+# ---- other writes that must not overtake apply
+
+$cluster->wait_applied;
+$n2->without_apply(sub {
+	draw($one, 'ident');
+	$two->send('TRUNCATE ident');
+	$two->wait_until_waiting_or_done;
+});
+is($two->outcome, '00000', 'TRUNCATE follows an acknowledged write');
+
+$n2->sql('CREATE TABLE visit (event int REFERENCES event INITIALLY DEFERRED)');
+my $pipeline = WireClient->new($n2);
+$pipeline->parse('INSERT INTO visit SELECT -1 FROM event LIMIT 1')->bind->execute->flush->wait_for('C');
+$n2->without_apply(sub {
+	$one->run('INSERT INTO event VALUES (-1)');
+	$pipeline->send('S');
+	QuorumCluster::wait_until('the check', sub {
+		$n2->sql("SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pipeline->{pid} AND (xact_start IS NULL OR wait_event_type = 'Extension')");
+	});
+});
+is($pipeline->answer, '00000 I', "so do the deferred checks at a pipeline's end");
+$pipeline->close;
+$n2->sql('DROP TABLE visit');
+
+# ---- an idempotency key holds for local work too
+
+my $keyed = q{BEGIN; SET LOCAL quorum.token = 'local'; INSERT INTO own VALUES (-1); COMMIT};
+is(join(' ', map { $n2->sqlstate($keyed) || 'ok' } 1, 2), 'ok 23505', 'a transaction on local tables commits once');
+like($n1->sql(q{SELECT * FROM quorum.outcome('local')}), qr/^committed/, 'and another server knows that');
+is($n2->sql('SELECT count(*) FROM own WHERE id = -1'), 1, 'its row is there once');
 
 # ---- numbers of sequences that are not interleaved never repeat
 
@@ -98,6 +133,13 @@ $one->run('COMMIT');
 is(outcome($two, 'COMMIT'), '40001', 'the same goes for nextval() alone');
 $_->run('BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE ident; INSERT INTO limited DEFAULT VALUES') foreach $one, $neighbor;
 is(outcome($_, 'COMMIT'), '00000', 'sessions of one server do not conflict') foreach $neighbor, $one;
+
+$_->sql('CREATE SEQUENCE free') foreach $cluster->nodes;
+my $numbered = q{INSERT INTO booking (show) VALUES (nextval('free')) RETURNING show};
+$n1->refuses('a sequence of no table', $numbered, '0A000', qr/values of local sequence "free"/);
+$n1->sql('ALTER SEQUENCE free OWNED BY booking.show');
+my @shared = map { $_->sql($numbered) } $n1, $n2, $n1;
+ok($shared[0] < $shared[1] && $shared[1] < $shared[2], 'once a column owns it, the servers share it');
 
 # ---- advisory locks
 

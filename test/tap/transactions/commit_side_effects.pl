@@ -41,18 +41,18 @@ foreach my $level ('repeatable read', 'serializable')
 }
 
 # ---- numbers_and_messages survive a crash
-$first->sql(q{CREATE TABLE bill (no int PRIMARY KEY, v text); CREATE SEQUENCE invoice; SELECT quorum.replicate('bill')});
+$first->sql(q{CREATE TABLE bill (no int PRIMARY KEY, v text); CREATE SEQUENCE invoice INCREMENT 2; SELECT quorum.replicate('bill')});
 $first->sql(q{SELECT pg_create_logical_replication_slot('decoder', 'test_decoding')});
 $first->stop_walwriter;	# or it writes what a commit has failed to flush
 $first->sql(q{INSERT INTO bill SELECT nextval('invoice'), 'first'});
 $first->sql(q{DO $$ BEGIN INSERT INTO bill VALUES (nextval('invoice') + 100, 'by PL/pgSQL'); END $$});
 $first->sql(q{BEGIN; INSERT INTO bill VALUES (50, 'with a message'); SELECT pg_logical_emit_message(true, 'test', 'acknowledged'); COMMIT});
 crash($first);
-cmp_ok($first->sql(q{SELECT nextval('invoice')}), '>', 2, 'a number that a replicated row has is not drawn again after a crash');
+cmp_ok($first->sql(q{SELECT nextval('invoice')}), '>', 3, 'a number that a replicated row has is not drawn again after a crash');
 like($first->sql(q{SELECT string_agg(data, ' ') FROM pg_logical_slot_peek_changes('decoder', NULL, NULL)}), qr/acknowledged/, 'a logical message is not lost');
 
 # Here the number alone makes the commit flush.  The second case has more locks than a process has fast-path slots.
-$first->sql(join(' ', map { "CREATE SEQUENCE number_$_;" } 1 .. 200));
+$first->sql(join(' ', map { "CREATE SEQUENCE number_$_ INCREMENT 2;" } 1 .. 200));
 foreach my $case ([ 'among many sequences', 7, 0 ], [ 'behind many locks', 150, 100 ])
 {
 	my ($name, $number, $locks) = @$case;

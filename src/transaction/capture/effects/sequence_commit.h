@@ -11,9 +11,10 @@
 
 /*
  * Before COMMIT, when the write set is otherwise complete.  Adds what the log has to know about the
- * sequences, so a transaction that wrote nothing may have a write set afterwards.
+ * sequences, so a transaction that wrote nothing may have a write set afterwards.  has_entry: it needs an
+ * entry in any case.
  */
-extern void sequence_commit_prepare(void);
+extern void sequence_commit_prepare(bool has_entry);
 
 /*
  * Before the final entry is proposed, if the transaction has renamed a role or schema.  Other

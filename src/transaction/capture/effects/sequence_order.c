@@ -11,8 +11,8 @@
  *
  * So an INSERT cannot overtake apply, and its value is past those of all INSERTs that were acknowledged
  * before it began.  With a read lease that costs no message.  As on one server, CACHE gives each
- * session its own range, and CYCLE starts again.  Rule 2 needs a plan that names the sequence, which
- * an assignment in PL/pgSQL does not have, and quorum.read_consistency = 'local' turns it off.
+ * session its own range, and CYCLE starts again.  Rule 2 needs a plan that names the sequence, so it
+ * misses a nextval() whose argument is computed.
  *
  * Values never repeat
  * -------------------
@@ -28,6 +28,9 @@
  * transaction, which has committed by rule 4, and so the same argument covers it.  For a cycling
  * sequence "past" means nothing, so its entries set the other nodes to exactly their position.
  *
+ * A sequence that belongs to no table is each node's own.  A statement is refused if it draws from one and
+ * writes a marked table.  Nothing shows where a value goes that an earlier statement has drawn.
+ *
  * Any release applies and certifies these entries, but a member that runs 1.5 follows no rule itself.
  *
  * Locks: relies on the ROW EXCLUSIVE lock that nextval() keeps until the transaction ends.
@@ -37,6 +40,7 @@
 #include "access/relation.h"
 #include "commands/sequence.h"
 #include "common/hashfn.h"
+#include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
 #include "storage/proc.h"
 #include "utils/lsyscache.h"
@@ -45,6 +49,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/commit_memory.h"
@@ -105,6 +110,47 @@ plan_uses_replicated_sequence(const PlannedStmt *plan)
 		if (has_replicated_identity(rt_fetch(index, plan->rtable)->relid))
 			return true;
 	return false;
+}
+
+/* PL/pgSQL evaluates a simple expression without starting a query, but takes none with this flag for simple. */
+void
+sequence_order_note_parsed(const ParseState *state, Query *query)
+{
+	List	   *relids;
+	List	   *functions;
+	bool		has_policies;
+	ListCell   *cell;
+
+	if (state->p_pre_columnref_hook == NULL || query->commandType != CMD_SELECT || query->rtable != NIL ||
+		query->hasSubLinks || !in_quorum_database() || database_is_replicated())
+		return;
+	extract_query_dependencies((Node *) query, &relids, &functions, &has_policies);
+	foreach(cell, relids)
+		query->hasSubLinks |= is_replicated_sequence(lfirst_oid(cell));
+}
+
+/* ---- sequences of no table ---- */
+
+/* One with another start or increment may have been given different values on each node. */
+void
+sequence_order_refuse_unowned(const PlannedStmt *plan)
+{
+	Oid			table = InvalidOid;
+	FormData_pg_sequence definition;
+	ListCell   *cell;
+
+	foreach_result_relation(index, plan)
+		if (relation_is_marked(rt_fetch(index, plan->rtable)->relid))
+			table = rt_fetch(index, plan->rtable)->relid;
+	foreach(cell, OidIsValid(table) && log_format_in_force() >= LOG_FORMAT_SHARED_RULES ? plan->relationOids : NIL)
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_SEQUENCE && sequence_scope(lfirst_oid(cell)) == SEQUENCE_UNDECLARED &&
+			sequence_definition(lfirst_oid(cell), &definition) && definition.seqstart == 1 && definition.seqincrement == 1)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot write replicated table \"%s\" with values of local sequence \"%s\"",
+							get_rel_name(table), get_rel_name(lfirst_oid(cell))),
+					 errdetail("The sequence belongs to no table, so each node would generate the same values."),
+					 errhint("Name its column with ALTER SEQUENCE ... OWNED BY, or use the sequence in the column's default.")));
 }
 
 /* ---- rules 3 and 4 ---- */

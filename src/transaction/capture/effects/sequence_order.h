@@ -11,9 +11,16 @@
 
 #include "catalog/pg_sequence.h"
 #include "nodes/plannodes.h"
+#include "parser/parse_node.h"
 
 /* Rule 2: does the plan name a replicated sequence, or insert into a replicated table with an identity? */
 extern bool plan_uses_replicated_sequence(const PlannedStmt *plan);
+
+/* After parse analysis: makes PL/pgSQL run an expression that names a replicated sequence as a query. */
+extern void sequence_order_note_parsed(const ParseState *state, Query *query);
+
+/* For a plan that may call nextval(): raises 0A000 if it writes a marked table, and names a sequence of no table. */
+extern void sequence_order_refuse_unowned(const PlannedStmt *plan);
 
 /* Before any statement or call of nextval().  may_draw: the caller has a reason to expect a new value. */
 extern void sequence_order_note_start(bool may_draw);
