@@ -323,15 +323,23 @@ tables_unmakeable_reason(List *tables, const IncomingTable **which)
 {
 	Attempt		attempt;
 	List	   *locked;
-	char	   *reason;
+	char	   *volatile reason = NULL;
 
 	if (tables == NIL)
 		return NULL;
 	locked = sequences_locked_here();
 	attempt_begin(&attempt);
-	reason = make_tables(tables, DEFINITION_BASE, which);	/* an error that gets out of it takes back all of the transaction */
-	if (reason == NULL)
-		reason = make_tables(tables, DEFINITION_LOCAL_PARTS, which);
+	PG_TRY();
+	{
+		reason = make_tables(tables, DEFINITION_BASE, which);
+		if (reason == NULL)
+			reason = make_tables(tables, DEFINITION_LOCAL_PARTS, which);
+	}
+	PG_CATCH();
+	{
+		ReThrowError(attempt_failed(&attempt));
+	}
+	PG_END_TRY();
 	attempt_take_back(&attempt);
 	unlock_sequences(list_difference_oid(sequences_locked_here(), locked));
 	return reason;
@@ -342,12 +350,20 @@ static char *
 try_definition(const IncomingTable *table, char **needs)
 {
 	Attempt		attempt;
-	char	   *reason;
+	char	   *volatile reason = NULL;
 
 	attempt_begin(&attempt);
-	reason = table_unmakeable_reason(table, DEFINITION_BASE | DEFINITION_LOCAL_PARTS);
-	if (reason == NULL)
-		*needs = table_needs(find_table(table->schema_name, table->table_name));
+	PG_TRY();
+	{
+		reason = table_unmakeable_reason(table, DEFINITION_BASE | DEFINITION_LOCAL_PARTS);
+		if (reason == NULL)
+			*needs = table_needs(find_table(table->schema_name, table->table_name));
+	}
+	PG_CATCH();
+	{
+		ReThrowError(attempt_failed(&attempt));
+	}
+	PG_END_TRY();
 	attempt_take_back(&attempt);
 	return reason;
 }

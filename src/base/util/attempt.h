@@ -21,6 +21,7 @@
  *		}
  *		PG_END_TRY();
  *
+ * PG_TRY is needed even if the error is raised again, because the server would end only the attempt.
  * Local variables that are set inside PG_TRY and read after an error must be volatile.
  */
 #ifndef QUORUM_ATTEMPT_H

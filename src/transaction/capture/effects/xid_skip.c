@@ -136,24 +136,30 @@ skip_batch(void)
 	END_CRIT_SECTION();
 }
 
+static void
+take_xid_and_skip(void *unused)
+{
+	(void) GetCurrentTransactionId();
+	LWLockAcquire(XidGenLock, LW_EXCLUSIVE);
+	skip_batch();
+	LWLockRelease(XidGenLock);
+}
+
 bool
 xid_skip_to(uint64 target)
 {
 	while (xid_next() < target)
 	{
-		Attempt		carrier;
+		ErrorData  *error;
 
 		CHECK_FOR_INTERRUPTS();
 		if (must_wait_for_vacuum() || must_wait_for_slot())
 			return false;
 
 		/* Its rollback also moves the xmax of new snapshots up to this batch. */
-		attempt_begin(&carrier);
-		(void) GetCurrentTransactionId();
-		LWLockAcquire(XidGenLock, LW_EXCLUSIVE);
-		skip_batch();
-		LWLockRelease(XidGenLock);
-		attempt_take_back(&carrier);
+		error = attempt_try(take_xid_and_skip, NULL, false);
+		if (error != NULL)
+			ReThrowError(error);
 	}
 	return true;
 }
