@@ -149,16 +149,13 @@ bool
 services_worker_start(void)
 {
 	uint64		asked_at = pg_atomic_read_u64(&shared->started_at_ms);
-	BackgroundWorker worker;
 
 	if (runs() || (asked_at != 0 && now_ms() - asked_at < START_TIMEOUT_MS) ||
 		!pg_atomic_compare_exchange_u64(&shared->started_at_ms, &asked_at, now_ms()))
 		return true;
 
 	/* The postmaster does not restart the worker after a normal exit. */
-	worker_describe(&worker, "quorum keeper", "quorum_keeper_main", 1);
-	worker_set_database(&worker, InvalidOid);
-	if (worker_register_evicting(&worker, NULL))
+	if (worker_launch_evicting(WORKER_SERVICES, InvalidOid, NULL))
 		return true;
 	pg_atomic_write_u64(&shared->started_at_ms, 0);
 	return false;

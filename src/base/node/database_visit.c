@@ -86,7 +86,6 @@ static VisitStart
 start(Oid database, const DatabaseVisit *scheduled)
 {
 	int64		now = monotonic_us();
-	BackgroundWorker worker;
 	bool		is_free;
 
 	SpinLockAcquire(&shared->mutex);
@@ -103,10 +102,7 @@ start(Oid database, const DatabaseVisit *scheduled)
 	if (!is_free)
 		return VISIT_BUSY;
 
-	worker_describe(&worker, "quorum visitor", "quorum_visitor_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, database);
-	worker.bgw_main_arg = ObjectIdGetDatum(database);
-	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+	if (worker_launch(WORKER_VISITOR, database, ObjectIdGetDatum(database), NULL))
 		return VISIT_STARTED;
 
 	SpinLockAcquire(&shared->mutex);

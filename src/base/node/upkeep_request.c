@@ -84,17 +84,12 @@ upkeep_request(int delay_ms)
 bool
 upkeep_start_if_due(void)
 {
-	BackgroundWorker worker;
 	Deadline	due;
 
 	SpinLockAcquire(&shared->mutex);
 	due = shared->is_running ? NO_DEADLINE : shared->due;
 	SpinLockRelease(&shared->mutex);
-	if (!deadline_has_passed(due))
-		return true;
-	worker_describe(&worker, "quorum databases", "quorum_instance_upkeep_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, InvalidOid);
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
+	return !deadline_has_passed(due) || worker_launch(WORKER_DATABASE_UPKEEP, InvalidOid, (Datum) 0, NULL);
 }
 
 /* ---- the worker ---- */

@@ -112,7 +112,7 @@ publish_failure(int code, Datum argument)
 	own_failure.identity_generation = pg_atomic_read_u64(&QuorumShmem->identity_generation);
 
 	/* What killed it may take long to come again, but then it comes before these entries are applied. */
-	if (strcmp(own_failure.worker, worker_names[WORKER_APPLY]) == 0)
+	if (worker_has_type(WORKER_APPLY, own_failure.worker))
 		own_failure.unapplied_index = pg_atomic_read_u64(&QuorumShmem->chosen_index);
 
 	SpinLockAcquire(&failures->mutex);

@@ -3,7 +3,7 @@
  *	  Code common to all background workers, and tracking of which have started; see workers.h.
  *
  * Process: each worker records its start, client backends check for missing ones, and any process
- * may describe a worker to register.  Locks: none.
+ * may launch one.  Locks: none.
  */
 #include "postgres.h"
 
@@ -39,12 +39,34 @@ bool		am_apply_worker = false;
 bool		am_streaming_worker = false;
 Oid			workers_default_database = InvalidOid;
 
-const char *const worker_names[WORKER_COUNT] = {
-	[WORKER_CONSENSUS] = "quorum consensus",
-	[WORKER_COMPACTOR] = "quorum compactor",
-	[WORKER_APPLY] = "quorum apply",
-	[WORKER_LOCK_WATCHER] = "quorum lock watcher",
-	[WORKER_CHECK] = "quorum check"
+#define NEVER BGW_NEVER_RESTART
+
+/* src/README says what each does. */
+static const struct
+{
+	const char *name;
+	const char *function;
+	int			restart_seconds;	/* after a failure */
+	bool		needs_no_database;
+}			kinds[] = {
+	[WORKER_CONSENSUS] = {"quorum consensus", "quorum_consensus_worker_main", 1, true},
+	[WORKER_COMPACTOR] = {"quorum compactor", "quorum_compactor_main", 1, true},
+	[WORKER_APPLY] = {"quorum apply", "quorum_apply_worker_main", 1},
+	[WORKER_LOCK_WATCHER] = {"quorum lock watcher", "quorum_lock_watcher_main", 1, true},
+	[WORKER_CHECK] = {"quorum check", "quorum_check_worker_main", 1},
+	[WORKER_STREAMING] = {"quorum ahead", "quorum_ahead_worker_main", NEVER},
+	[WORKER_DATABASE] = {"quorum database worker", "quorum_database_worker_main", NEVER},
+	[WORKER_COPY] = {"quorum copy worker", "quorum_copy_worker_main", NEVER},
+	[WORKER_UNLOGGED_TABLES] = {"quorum unlogged tables", "quorum_unlogged_worker_main", NEVER},
+	[WORKER_INDEX_BUILDER] = {"quorum index builder", "quorum_index_builder_main", NEVER},
+	[WORKER_HOME_INDEX_BUILDER] = {"quorum index builder", "quorum_index_builder_main", 5},
+	[WORKER_VISITOR] = {"quorum visitor", "quorum_visitor_main", NEVER},
+	[WORKER_SCHEMA_CHECK] = {"quorum schema check", "quorum_schema_checker_main", NEVER},
+	[WORKER_SUBSCRIPTIONS] = {"quorum subscriptions", "quorum_subscriptions_main", 1},
+	[WORKER_SLOTS] = {"quorum slots", "quorum_slots_worker_main", 1},
+	[WORKER_DATABASE_UPKEEP] = {"quorum databases", "quorum_instance_upkeep_main", NEVER},
+	[WORKER_DATABASE_JOB] = {"quorum database job", "quorum_database_job_main", NEVER},
+	[WORKER_SERVICES] = {"quorum keeper", "quorum_keeper_main", 1}
 };
 
 typedef struct WorkersShared
@@ -84,24 +106,32 @@ workers_since(void)
 	return shared->since;
 }
 
-void
-worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds)
+bool
+worker_has_type(QuorumWorker kind, const char *type)
 {
-	memset(worker, 0, sizeof(*worker));
-	worker->bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-	worker->bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker->bgw_restart_time = restart_seconds;
-	strlcpy(worker->bgw_library_name, "pg_quorum", BGW_MAXLEN);
-	strlcpy(worker->bgw_function_name, function, BGW_MAXLEN);
-	strlcpy(worker->bgw_name, name, BGW_MAXLEN);
-	strlcpy(worker->bgw_type, name, BGW_MAXLEN);
-	worker_set_database(worker, workers_default_database);
+	return strcmp(type, kinds[kind].name) == 0;
 }
 
-void
-worker_set_database(BackgroundWorker *worker, Oid database)
+bool
+worker_launch(QuorumWorker kind, Oid database, Datum argument, BackgroundWorkerHandle **handle)
 {
-	memcpy(worker->bgw_extra, &database, sizeof(database));
+	BackgroundWorker worker = {
+		.bgw_library_name = "pg_quorum",
+		.bgw_flags = BGWORKER_SHMEM_ACCESS | (kinds[kind].needs_no_database ? 0 : BGWORKER_BACKEND_DATABASE_CONNECTION),
+		.bgw_start_time = BgWorkerStart_RecoveryFinished,
+		.bgw_restart_time = kinds[kind].restart_seconds,
+		.bgw_main_arg = argument,
+		.bgw_notify_pid = handle != NULL ? MyProcPid : 0
+	};
+
+	strlcpy(worker.bgw_function_name, kinds[kind].function, BGW_MAXLEN);
+	strlcpy(worker.bgw_name, kinds[kind].name, BGW_MAXLEN);
+	strlcpy(worker.bgw_type, kinds[kind].name, BGW_MAXLEN);
+	memcpy(worker.bgw_extra, &database, sizeof(database));
+	if (!process_shared_preload_libraries_in_progress)
+		return RegisterDynamicBackgroundWorker(&worker, handle);
+	RegisterBackgroundWorker(&worker);
+	return true;
 }
 
 Oid
@@ -254,7 +284,7 @@ workers_missing_text(void)
 		return NULL;
 	for (int i = 0; i < WORKER_COUNT; i++)
 		if ((started & (1u << i)) == 0)
-			names = names == NULL ? pstrdup(worker_names[i]) : psprintf("%s, %s", names, worker_names[i]);
+			names = names == NULL ? pstrdup(kinds[i].name) : psprintf("%s, %s", names, kinds[i].name);
 	return psprintf("not all workers of pg_quorum run: %s; max_worker_processes is %d, "
 					"raise it by %d at least and restart the server",
 					names, max_worker_processes, WORKER_COUNT - pg_popcount32(started));

@@ -22,20 +22,35 @@ typedef enum QuorumWorker
 	WORKER_APPLY,
 	WORKER_LOCK_WATCHER,
 	WORKER_CHECK,
-	WORKER_COUNT
+
+	/* The rest run only when needed. */
+	WORKER_STREAMING,
+	WORKER_DATABASE,
+	WORKER_COPY,
+	WORKER_UNLOGGED_TABLES,
+	WORKER_INDEX_BUILDER,
+	WORKER_HOME_INDEX_BUILDER,	/* the postmaster repeats its build after a failure */
+	WORKER_VISITOR,
+	WORKER_SCHEMA_CHECK,
+	WORKER_SUBSCRIPTIONS,
+	WORKER_SLOTS,
+	WORKER_DATABASE_UPKEEP,
+	WORKER_DATABASE_JOB,
+	WORKER_SERVICES
 } QuorumWorker;
 
-extern const char *const worker_names[WORKER_COUNT];
+#define WORKER_COUNT (WORKER_CHECK + 1) /* of those that always run */
+
+/* Is `type`, as in bgw_type, that of this kind of worker? */
+extern bool worker_has_type(QuorumWorker kind, const char *type);
 
 /*
- * Describes a worker that connects to workers_default_database, and restarts restart_seconds after
- * a failure.
+ * Starts a worker for `database`; InvalidOid is quorum.database.  Returns false if max_worker_processes
+ * leaves no room (ipc/apply/worker_slots.h).  A caller that asks for the handle is woken when the worker
+ * starts and exits.  In _PG_init(), this registers a worker that starts with the server.
  */
-extern void worker_describe(BackgroundWorker *worker, const char *name, const char *function, int restart_seconds);
-
-/* Chooses another database for a worker that has been described.  InvalidOid is quorum.database. */
-extern void worker_set_database(BackgroundWorker *worker, Oid database);
-extern Oid	worker_database(void);	/* what was set for this worker */
+extern bool worker_launch(QuorumWorker kind, Oid database, Datum argument, BackgroundWorkerHandle **handle);
+extern Oid	worker_database(void);	/* what this worker was launched for */
 
 /* This process's database if that is tagged (base/catalog/instance.h), otherwise InvalidOid. */
 extern Oid	workers_default_database;

@@ -80,7 +80,6 @@ entry_of(const ReplicationSlot *slot)
 static bool
 wake_worker(void)
 {
-	BackgroundWorker worker;
 	Latch	   *latch;
 
 	SpinLockAcquire(&shared->mutex);
@@ -91,9 +90,7 @@ wake_worker(void)
 		SetLatch(latch);
 		return true;
 	}
-	worker_describe(&worker, SLOTS_WORKER_NAME, SLOTS_WORKER_FUNCTION, 1);
-	worker_set_database(&worker, InvalidOid);
-	return worker_register_evicting(&worker, NULL);
+	return worker_launch_evicting(WORKER_SLOTS, InvalidOid, NULL);
 }
 
 static void

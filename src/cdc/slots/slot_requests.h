@@ -14,9 +14,6 @@
 
 #include "base/util/shared_area.h"
 
-#define SLOTS_WORKER_NAME "quorum slots"
-#define SLOTS_WORKER_FUNCTION "quorum_slots_worker_main"
-
 extern const SharedArea slot_requests_area;
 
 /* ---- the creator ---- */

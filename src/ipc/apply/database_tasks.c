@@ -311,17 +311,11 @@ offer_task(void)
 static BackgroundWorkerHandle *
 start_process(uint32 ticket)
 {
-	BackgroundWorker worker;
 	BackgroundWorkerHandle *handle;
 	Deadline	next_eviction = 0;
 	int			attempts = 0;
 
-	worker_describe(&worker, DATABASE_WORKER_NAME, "quorum_database_worker_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, shared->task.database);
-	snprintf(worker.bgw_name, BGW_MAXLEN, DATABASE_WORKER_NAME " %s", NameStr(shared->task.database_name));
-	worker.bgw_main_arg = UInt32GetDatum(ticket);
-	worker.bgw_notify_pid = MyProcPid;
-	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
+	while (!worker_launch(WORKER_DATABASE, shared->task.database, UInt32GetDatum(ticket), &handle))
 	{
 		if (interval_is_due(&next_eviction, EVICTION_MS) && !worker_slots_evict() &&
 			++attempts == NO_SLOT_ATTEMPTS)

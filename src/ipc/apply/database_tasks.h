@@ -17,7 +17,6 @@
 #include "ipc/positions/database_positions.h"
 #include "log/entries/confirmation.h"
 
-#define DATABASE_WORKER_NAME "quorum database worker"
 #define TASK_TEXT_BYTES 1024
 
 typedef enum DatabaseTaskKind

@@ -29,15 +29,10 @@ bool		(*worker_slots_evict_stream) (void) = NULL;
 static bool
 is_temporary(const char *type)
 {
-	static const char *const types[] = {
-		"parallel worker", "quorum database job", "quorum databases", "quorum index builder",
-		"quorum schema check", "quorum visitor", "REPACK decoding worker"
-	};
-
-	for (int i = 0; i < lengthof(types); i++)
-		if (strcmp(type, types[i]) == 0)
-			return true;
-	return false;
+	return worker_has_type(WORKER_DATABASE_JOB, type) || worker_has_type(WORKER_DATABASE_UPKEEP, type) ||
+		worker_has_type(WORKER_INDEX_BUILDER, type) || worker_has_type(WORKER_SCHEMA_CHECK, type) ||
+		worker_has_type(WORKER_VISITOR, type) || strcmp(type, "parallel worker") == 0 ||
+		strcmp(type, "REPACK decoding worker") == 0;
 }
 
 /* Database workers all count as the one slot of apply, because the idle ones give way. */
@@ -52,7 +47,7 @@ count_slots(void)
 		int			pid = process->procgloballist == &ProcGlobal->bgworkerFreeProcs ? process->pid : 0;
 		const char *type = pid != 0 ? GetBackgroundWorkerTypeByPid(pid) : NULL;
 
-		if (type == NULL || strcmp(type, DATABASE_WORKER_NAME) == 0 || strcmp(type, STREAMING_WORKER_NAME) == 0)
+		if (type == NULL || worker_has_type(WORKER_DATABASE, type) || worker_has_type(WORKER_STREAMING, type))
 			continue;
 		count.for_streams--;
 		count.parallel += strcmp(type, "parallel worker") == 0 ? 1 : 0;
@@ -87,11 +82,11 @@ worker_slots_evict(void)
 }
 
 bool
-worker_register_evicting(BackgroundWorker *worker, BackgroundWorkerHandle **handle)
+worker_launch_evicting(QuorumWorker kind, Oid database, BackgroundWorkerHandle **handle)
 {
 	Deadline	deadline = 0;
 
-	while (!RegisterDynamicBackgroundWorker(worker, handle))
+	while (!worker_launch(kind, database, (Datum) 0, handle))
 	{
 		if (deadline == 0 && worker_slots_evict())
 			deadline = deadline_in_ms(EXIT_TIMEOUT_MS);

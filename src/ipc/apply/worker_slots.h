@@ -19,11 +19,8 @@
 
 #include "postgres.h"
 
-#include "postmaster/bgworker.h"
-
+#include "base/node/workers.h"
 #include "base/util/hook_call.h"
-
-#define STREAMING_WORKER_NAME "quorum ahead"
 
 /* _PG_init() sets these to functions of replica/apply/streaming/streaming_apply.h. */
 extern int	(*worker_slots_count_streams) (void);
@@ -41,8 +38,8 @@ extern bool worker_slot_is_spare(void);
 /* Frees a slot, a moment later.  Returns false if no worker is idle. */
 extern bool worker_slots_evict(void);
 
-/* Like RegisterDynamicBackgroundWorker().  After an eviction it waits a moment, without interrupts. */
-extern bool worker_register_evicting(BackgroundWorker *worker, BackgroundWorkerHandle **handle);
+/* Like worker_launch().  After an eviction it waits a moment, without interrupts. */
+extern bool worker_launch_evicting(QuorumWorker kind, Oid database, BackgroundWorkerHandle **handle);
 
 /* Steps of the hooks, which limit the parallel workers of a statement. */
 extern void worker_slots_run(const QueryCall *call);

@@ -243,13 +243,10 @@ static void
 start_workers(dsm_segment *segment, int count)
 {
 	MemoryContext old_context = MemoryContextSwitchTo(TopMemoryContext);
-	BackgroundWorker worker;
 	BackgroundWorkerHandle *handle;
 
-	worker_describe(&worker, "quorum copy worker", "quorum_copy_worker_main", BGW_NEVER_RESTART);
-	worker.bgw_main_arg = UInt32GetDatum(dsm_segment_handle(segment));
-	worker.bgw_notify_pid = MyProcPid;
-	while (list_length(workers) < count && RegisterDynamicBackgroundWorker(&worker, &handle))
+	while (list_length(workers) < count &&
+		   worker_launch(WORKER_COPY, workers_default_database, UInt32GetDatum(dsm_segment_handle(segment)), &handle))
 		workers = lappend(workers, handle);
 	MemoryContextSwitchTo(old_context);
 	if (list_length(workers) < count)

@@ -156,7 +156,6 @@ start_manager(void)
 {
 	static BackgroundWorkerHandle *handle = NULL;
 	static bool has_complained = false;
-	BackgroundWorker worker;
 	MemoryContext context;
 	pid_t		pid;
 	bool		has_started;
@@ -172,10 +171,8 @@ start_manager(void)
 	handle = NULL;
 
 	/* The postmaster starts it again only if it fails or is terminated. */
-	worker_describe(&worker, "quorum subscriptions", "quorum_subscriptions_main", 1);
-	worker_set_database(&worker, InvalidOid);
 	context = MemoryContextSwitchTo(TopMemoryContext);
-	has_started = worker_register_evicting(&worker, &handle);
+	has_started = worker_launch_evicting(WORKER_SUBSCRIPTIONS, InvalidOid, &handle);
 	MemoryContextSwitchTo(context);
 	if (!has_started)
 		schedule(RETRY_MS);

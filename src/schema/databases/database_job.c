@@ -89,14 +89,9 @@ static BackgroundWorkerHandle *
 start_worker(const DatabaseJob *job, dsm_segment *segment)
 {
 	Deadline	deadline = deadline_in_ms(job->slot_timeout_ms);
-	BackgroundWorker worker;
 	BackgroundWorkerHandle *handle;
 
-	worker_describe(&worker, "quorum database job", "quorum_database_job_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, job->database);
-	worker.bgw_main_arg = UInt32GetDatum(dsm_segment_handle(segment));
-	worker.bgw_notify_pid = MyProcPid;
-	while (!RegisterDynamicBackgroundWorker(&worker, &handle))
+	while (!worker_launch(WORKER_DATABASE_JOB, job->database, UInt32GetDatum(dsm_segment_handle(segment)), &handle))
 	{
 		/* An evicted worker needs a moment to exit. */
 		if (worker_slots_evict())

@@ -170,17 +170,14 @@ index_builder_want(void)
 static void
 start_next(void)
 {
-	BackgroundWorker worker;
 	BuilderTask task;
 	bool		has_failed = false;
 
 	if (builder_queue_next(&task))
 	{
-		worker_describe(&worker, "quorum index builder", "quorum_index_builder_main",
-						OidIsValid(task.database) || task.vacuums ? BGW_NEVER_RESTART : RETRY_SECONDS);
-		worker_set_database(&worker, task.database);
-		worker.bgw_main_arg = BoolGetDatum(task.vacuums);
-		has_failed = !worker_slot_is_spare() || !RegisterDynamicBackgroundWorker(&worker, NULL);
+		QuorumWorker kind = OidIsValid(task.database) || task.vacuums ? WORKER_INDEX_BUILDER : WORKER_HOME_INDEX_BUILDER;
+
+		has_failed = !worker_slot_is_spare() || !worker_launch(kind, task.database, BoolGetDatum(task.vacuums), NULL);
 	}
 	pg_atomic_write_u32(lacks_worker, has_failed ? 1 : 0);
 	if (has_failed)

@@ -205,7 +205,6 @@ static void
 try_to_remove(Deadline *next_start)
 {
 	LOCKTAG		tag = mark_lock();
-	BackgroundWorker worker;
 
 	if (LockAcquire(&tag, ExclusiveLock, false, true) == LOCKACQUIRE_NOT_AVAIL)
 		return;
@@ -213,10 +212,7 @@ try_to_remove(Deadline *next_start)
 	if (unlogged_tables_with_rows() == NIL)
 		unmark(MyDatabaseId);
 	else if (interval_is_due(next_start, START_INTERVAL_MS))
-	{
-		worker_describe(&worker, "quorum unlogged tables", "quorum_unlogged_worker_main", BGW_NEVER_RESTART);
-		(void) worker_register_evicting(&worker, NULL);
-	}
+		(void) worker_launch_evicting(WORKER_UNLOGGED_TABLES, workers_default_database, NULL);
 	(void) LockRelease(&tag, ExclusiveLock, false);
 }
 

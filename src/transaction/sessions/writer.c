@@ -65,6 +65,7 @@
 #include "base/node/log_format.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
+#include "base/node/workers.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
@@ -460,9 +461,9 @@ is_own_worker(void)
 {
 	return MyBgworkerEntry != NULL && !acts_as_client &&
 		strcmp(MyBgworkerEntry->bgw_library_name, "pg_quorum") == 0 &&
-		strcmp(MyBgworkerEntry->bgw_type, "quorum slots") != 0 &&
-		strcmp(MyBgworkerEntry->bgw_type, "quorum subscriptions") != 0 &&
-		strcmp(MyBgworkerEntry->bgw_type, "quorum keeper") != 0;
+		!worker_has_type(WORKER_SLOTS, MyBgworkerEntry->bgw_type) &&
+		!worker_has_type(WORKER_SUBSCRIPTIONS, MyBgworkerEntry->bgw_type) &&
+		!worker_has_type(WORKER_SERVICES, MyBgworkerEntry->bgw_type);
 }
 
 void

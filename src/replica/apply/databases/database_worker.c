@@ -18,6 +18,7 @@
 #include "storage/ipc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
+#include "utils/ps_status.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/table_health.h"
@@ -255,6 +256,7 @@ quorum_database_worker_main(Datum argument)
 		MemoryContextSwitchTo(context);
 		if (worker_reload_config())
 			apply_let_lock_watcher_come_first();
+		set_ps_display(NameStr(task->database_name));
 		pgstat_report_activity(STATE_RUNNING, "applying the log");
 		while (!try_task(task, context))
 			CHECK_FOR_INTERRUPTS();

@@ -315,13 +315,9 @@ start_process(WorkerSlot *slot)
 {
 	static Deadline next_eviction = 0;
 	int64		queued_us = slot->since_us;
-	BackgroundWorker worker;
 
-	worker_describe(&worker, STREAMING_WORKER_NAME, "quorum_ahead_worker_main", BGW_NEVER_RESTART);
-	worker_set_database(&worker, slot->database);
-	worker.bgw_main_arg = UInt32GetDatum((uint32) slot->ticket);
 	change_state(slot, STREAMING_STARTING, monotonic_us());
-	if (RegisterDynamicBackgroundWorker(&worker, NULL))
+	if (worker_launch(WORKER_STREAMING, slot->database, UInt32GetDatum((uint32) slot->ticket), NULL))
 	{
 		next_eviction = 0;
 		return true;
