@@ -70,7 +70,7 @@ sub reads_go_on_during
 	$caller->send("BEGIN; $call; SELECT pg_sleep(0.3); COMMIT");    # shorter work is not worth a worker
 	QuorumCluster::wait_until('n3 to be held', sub { $n3->sql('SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 });
 	$n2->sql('UPDATE team SET price = price');
-	is($_->sqlstate('SET quorum.read_consistency = local; SET lock_timeout = 100; TABLE tag'), '', 'reads go on on ' . $_->name)
+	is($_->sqlstate('SET statement_timeout = 10000; TABLE tag; TABLE team'), '', 'reads go on on ' . $_->name)
 	  foreach $cluster->nodes;
 	$holder->run('COMMIT');
 	$caller->outcome;
