@@ -34,6 +34,7 @@
 #include "base/util/compat.h"
 #include "base/util/monotonic_clock.h"
 #include "base/util/wait_events.h"
+#include "consensus/claims.h"
 #include "consensus/consensus_worker.h"
 #include "consensus/published_state.h"
 #include "consensus/reports.h"
@@ -439,6 +440,7 @@ one_turn(void)
 	read_round_note_quorum(status.has_quorum && pg_atomic_read_u32(&QuorumShmem->removed) == 0);
 	leader_term_run(&status);
 	proposing_run(&status, may_write);
+	claims_run(status.leader_id);
 	begin_read_round();
 	memory_note_peers(&status);
 	memory_write_note();

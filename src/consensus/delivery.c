@@ -13,12 +13,11 @@
 #include "utils/memutils.h"
 
 #include "base/node/log_format.h"
-#include "base/util/file_bytes.h"
 #include "consensus/verdict.h"
 #include "consensus/worker_internal.h"
 #include "ipc/apply/open_requests.h"
 #include "ipc/flow/bulk_flow.h"
-#include "ipc/flow/contested_keys.h"
+#include "ipc/flow/hot_keys.h"
 #include "ipc/positions/database_positions.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
@@ -143,23 +142,14 @@ verdict_of(const PaxosChosen *chosen, CertifierVerdict *verdict)
 }
 
 static void
-note_contested_keys(const PaxosValue *value, const LogItem *item, const CertifierVerdict *verdict)
+note_hot_keys(const PaxosChosen *chosen, const LogItem *item, const CertifierVerdict *verdict)
 {
-	bool		has_lost = verdict->reason == CERTIFIER_CONFLICT;
 	WriteSetHeader header;
 
-	if (worker.restoring || (!has_lost && item->verdict != LOG_VERDICT_APPLY) ||
-		!writeset_peek_header((const char *) value->bytes, value->length, &header))
-		return;
-	for (uint32 i = 0; i < header.key_count; i++)
-	{
-		uint64		hash = get_uint64((const uint8 *) header.keys + (Size) i * CERTIFIER_KEY_BYTES);
-
-		if (!has_lost)
-			contested_key_note_commit(hash, value->id.origin);
-		else if (i == verdict->key_number)
-			contested_key_note_loss(hash, value->id.origin);
-	}
+	if (!worker.restoring && worker.config.writes != WRITES_LEADER &&
+		(item->verdict == LOG_VERDICT_APPLY || verdict->reason == CERTIFIER_CONFLICT) &&
+		writeset_peek_header((const char *) chosen->value->bytes, chosen->value->length, &header))
+		hot_keys_note_entry(chosen->slot, chosen->value->id.origin, &header, verdict);
 }
 
 static void
@@ -177,7 +167,7 @@ make_item(const PaxosChosen *chosen, LogItem *item, CertifierVerdict *verdict)
 	if (item->verdict == LOG_VERDICT_APPLY)
 		leader_term_note_entry(get_certifier(), chosen->slot, value->id);
 	leader_term_note_serial_order(get_certifier(), chosen->slot);
-	note_contested_keys(value, item, verdict);
+	note_hot_keys(chosen, item, verdict);
 	item->reason = (uint8) verdict->reason;
 	item->conflict_index = verdict->conflict_index;
 	item->value_kind = (uint8) value->kind;

@@ -11,6 +11,8 @@
 
 #include "utils/memutils.h"
 
+#include "consensus/claim_queue.h"
+#include "consensus/claims.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
 #include "consensus/worker_internal.h"
@@ -133,6 +135,12 @@ on_frame(void *context, uint32 node_id, const uint8 *frame, size_t length)
 		 */
 		if (!report_frame_read(frame, length, NULL, NULL))
 			transport_reject(node_id, "the report is malformed");
+		return;
+	}
+	if (claim_frame_is_one(frame, length))
+	{
+		if (!claims_take_frame(node_id, frame, length))
+			transport_reject(node_id, "the list of claims is malformed");
 		return;
 	}
 	message = paxos_message_decode(worker.core, frame, length, &why);

@@ -30,7 +30,8 @@ sub outcome
 	$session->run("BEGIN; $second_sql");
 	$second->without_apply(
 		sub {
-			$first->sql($first_sql);
+			# If the row has had a conflict, this waits for the session, for five times deadlock_timeout.
+			$first->sql("SET deadlock_timeout = '1ms'; $first_sql");
 			$between->() if $between;
 			my $index = $first->status('chosen_index');
 			$session->send('COMMIT');

@@ -34,6 +34,15 @@
 #define CONFLICT_LOCK_STRENGTH(plan) ((plan)->onConflictLockStrength)
 #endif
 
+/* Does a row conflict with the one that INSERT ... ON CONFLICT proposes?  If so, *tid is set. */
+#if PG_VERSION_NUM < 180000
+#define FIND_CONFLICTING_ROW(target, row, state, tid) \
+	(!ExecCheckIndexConstraints(target, row, state, tid, (target)->ri_onConflictArbiterIndexes))
+#else
+#define FIND_CONFLICTING_ROW(target, row, state, tid) \
+	(!ExecCheckIndexConstraints(target, row, state, tid, &(ItemPointerData) {0}, (target)->ri_onConflictArbiterIndexes))
+#endif
+
 /* What the last parameter of a post_parse_analyze_hook points to. */
 #if PG_VERSION_NUM < 190000
 #define HOOK_JUMBLE_STATE JumbleState

@@ -14,6 +14,7 @@ static const char *const names[WAIT_COUNT] = {
 	[WAIT_FLOW_CONTROL] = "QuorumFlowControl",
 	[WAIT_CONFIRMATION] = "QuorumConfirm",
 	[WAIT_READ] = "QuorumRead",
+	[WAIT_ROW] = "QuorumRow",
 	[WAIT_LOCK_SERVICE] = "QuorumService",
 	[WAIT_WRITER] = "QuorumWriter",
 	[WAIT_MEMBERSHIP] = "QuorumMembership",

@@ -19,6 +19,7 @@ typedef enum QuorumWait
 	WAIT_FLOW_CONTROL,			/* no replica keeps up */
 	WAIT_CONFIRMATION,			/* replicas that apply the transaction's DDL */
 	WAIT_READ,					/* apply of the commits acknowledged before a statement */
+	WAIT_ROW,					/* the writers of a row on other nodes */
 	WAIT_LOCK_SERVICE,			/* a lock, a message or a setting of the cluster */
 	WAIT_WRITER,				/* an election in single-primary mode */
 	WAIT_MEMBERSHIP,			/* a change of members */

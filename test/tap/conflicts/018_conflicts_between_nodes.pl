@@ -21,7 +21,8 @@ my @modes = $ENV{MODE} ? ($ENV{MODE}) : ('certified', 'applied');
 my $runs_all = QuorumCluster::is_long_run() || $chosen_cases || $ENV{MODE};
 my $cases_run = 0;
 
-my $cluster = QuorumCluster->new(nodes => 3);
+# The cases reuse their rows, so the winner would wait for the loser, for five times deadlock_timeout.
+my $cluster = QuorumCluster->new(nodes => 3, conf => 'deadlock_timeout = 1ms');
 my ($first, $second) = $cluster->followers;    # neither leads: both forward what they propose
 
 $first->sql(q{

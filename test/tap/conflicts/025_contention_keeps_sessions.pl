@@ -10,13 +10,14 @@ use Test::More;
 
 my $cluster = QuorumCluster->new(nodes => 3);
 my @nodes = $cluster->nodes;
-$nodes[0]->sql(q{CREATE TABLE t (id int PRIMARY KEY, v int); SELECT quorum.replicate('t')});
+$nodes[0]->sql(q{CREATE TABLE t (id int PRIMARY KEY, v int); CREATE UNIQUE INDEX ON t (abs(id)); SELECT quorum.replicate('t')});
 $nodes[0]->sql('INSERT INTO t SELECT i, 0 FROM generate_series(1, 6) AS i');
 $cluster->wait_applied;
 
 my $dir = $PostgreSQL::Test::Utils::tmp_check;
 open(my $script, '>', "$dir/contention.sql") or die $!;
-print $script "\\set id random(1, 6)\nUPDATE t SET v = v + 1 WHERE id = :id;\n";
+# Unlike an UPDATE, an upsert through an expression does not wait for the writers on other nodes.
+print $script "\\set id random(-6, -1)\nINSERT INTO t VALUES (:id) ON CONFLICT (abs(id)) DO UPDATE SET v = t.v + 1;\n";
 close($script);
 
 my @running = map {

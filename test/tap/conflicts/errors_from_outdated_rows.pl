@@ -23,11 +23,17 @@ my $session = WaitingSession->new($node);
 $session->run('SET enable_seqscan = off; SET jit = off');
 
 # Runs a statement after the leader has committed a change that the node has not applied.  Without a
-# lease, the node has not even received it.
+# lease, the node has not even received it.  #1 and #2 stand for two new keys, since the writers
+# of a key that has had a conflict would wait for each other.
+my $round = 0;
+
 sub outcome_after
 {
 	my ($lease, $change, $statement) = @_;
-	$leader->sql(q{DELETE FROM seat; INSERT INTO seat VALUES (1, 'a', 0), (2, 'b', 0)});
+	$round++;
+	s/#/$round/g foreach $change, $statement;
+	$leader->sql("DELETE FROM seat; INSERT INTO seat VALUES (${round}1, 'a', 0), (${round}2, 'b', 0)");
+	$session->run("UPDATE own SET id = ${round}1");
 	$cluster->wait_applied;
 	$node->set_follower_lease($lease);
 	my $pid = $node->worker_pid($lease eq 'on' ? 'apply' : 'consensus');
@@ -40,23 +46,23 @@ sub outcome_after
 }
 
 # The change, the statement, and its SQLSTATE without and with a lease.
-my $delete = 'DELETE FROM seat WHERE id = 1';
-my $refill = 'UPDATE seat SET n = 5 WHERE id = 1';
+my $delete = 'DELETE FROM seat WHERE id = #1';
+my $refill = 'UPDATE seat SET n = 5 WHERE id = #1';
 my @cases = (
-	[ $delete, 'INSERT INTO seat VALUES (1)', '40001', '00000' ],
-	[ $delete, 'INSERT INTO seat VALUES (2)', '23505', '23505' ],
-	[ $refill, 'INSERT INTO seat VALUES (1)', '23505', '23505' ],
+	[ $delete, 'INSERT INTO seat VALUES (#1)', '40001', '00000' ],
+	[ $delete, 'INSERT INTO seat VALUES (#2)', '23505', '23505' ],
+	[ $refill, 'INSERT INTO seat VALUES (#1)', '23505', '23505' ],
 	[ $delete, q{INSERT INTO seat VALUES (3, 'c'), (4, 'A')}, '40001', '00000' ],
 	[ $delete, 'INSERT INTO seat VALUES (3), (3)', '23505', '23505' ],
 	[ $delete, 'INSERT INTO seat TABLE own', '40001', '00000' ],
-	[ $delete, q{COPY seat (id) FROM PROGRAM 'echo 1'}, '00000', '00000' ],
-	[ $delete, q{UPDATE seat SET name = 'A' WHERE id = 2}, '40001', '00000' ],
-	[ $refill, q{UPDATE seat SET name = 'A' WHERE id = 2}, '23505', '23505' ],
-	[ 'DELETE FROM seat', q{UPDATE seat SET name = 'A' WHERE id = 2}, '40001', '00000' ],
-	[ $refill, 'UPDATE seat SET n = n + 1 WHERE id = 1', '40001', '00000' ],
-	[ $refill, 'UPDATE seat SET n = n - 1 WHERE id = 1', '40001', '00000' ],
-	[ $refill, 'UPDATE seat SET n = n - 1 WHERE id = 2', '23514', '23514' ],
-	[ $refill, 'DELETE FROM seat WHERE id = 1 AND 5 / n = 1', '40001', '00000' ]);
+	[ $delete, q{COPY seat (id) FROM PROGRAM 'echo #1'}, '00000', '00000' ],
+	[ $delete, q{UPDATE seat SET name = 'A' WHERE id = #2}, '40001', '00000' ],
+	[ $refill, q{UPDATE seat SET name = 'A' WHERE id = #2}, '23505', '23505' ],
+	[ 'DELETE FROM seat', q{UPDATE seat SET name = 'A' WHERE id = #2}, '40001', '00000' ],
+	[ $refill, 'UPDATE seat SET n = n + 1 WHERE id = #1', '40001', '00000' ],
+	[ $refill, 'UPDATE seat SET n = n - 1 WHERE id = #1', '40001', '00000' ],
+	[ $refill, 'UPDATE seat SET n = n - 1 WHERE id = #2', '23514', '23514' ],
+	[ $refill, 'DELETE FROM seat WHERE id = #1 AND 5 / n = 1', '40001', '00000' ]);
 foreach my $lease ('on', 'off')
 {
 	foreach my $case (@cases)

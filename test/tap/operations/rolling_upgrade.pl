@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use FaultLoad;
+use KeyRace;
 use OlderBuild;
 use PostgreSQL::Test::Utils;
 use QuorumCluster;
@@ -63,6 +64,13 @@ foreach my $node ($first, $second)
 	$node->sql("ALTER TABLE $table ADD v int DEFAULT 2");
 	is(join(' ', map { $_->sql("TABLE $table") } $cluster->nodes), '1|2 1|2 1|2', $node->name . ' marks and alters a table');
 }
+
+# ---- a leader of the release gets no claim of a hot row, for which it would close the link
+$cluster->switch_over($second) if $cluster->wait_for_leader == $first;
+my $touch = 'UPDATE missed SET id = 1 WHERE id = 1';
+is(KeyRace::outcome($cluster, $second, $first, $touch, $touch), '40001', 'a conflict makes a row hot');
+$first->sql($touch);
+unlike(log_of($second) . log_of($third), qr/because of an invalid frame/, 'the upgraded node writes it without a claim');
 
 # ---- rules stay each node's own until then
 my $hide = 'ALTER TABLE marked_on_n1 ENABLE ROW LEVEL SECURITY; CREATE POLICY hide ON marked_on_n1 USING (false)';

@@ -86,9 +86,6 @@ extern void certified_keys_note_role_change(void);	/* in addition, if the object
 extern void certified_keys_note_table(Oid relid);
 extern void certified_keys_note_all_tables(void);
 
-/* Waits briefly for other nodes that keep losing a row which this transaction writes (contested_keys.h). */
-extern void certified_keys_let_losers_pass(void);
-
 /* Appends all keys to a write set; returns how many, and the base of them all, which is not above highest_base. */
 extern uint32 certified_keys_encode(StringInfo payload, uint64 highest_base, uint64 *base);
 

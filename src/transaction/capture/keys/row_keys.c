@@ -596,3 +596,11 @@ row_keys_primary_hash(Relation relation, uint64 table_id, Oid index, const Datum
 		certified_keys_note_extension_key(table_id);
 	return table->has_primary && key->index == index && key->can_be_hashed && key->versioned.hash == 0 && hash_of_values(key, table_id, values, nulls, hash);
 }
+
+bool
+row_keys_row_hash(Relation relation, uint64 table_id, TupleTableSlot *row, uint64 *hash)
+{
+	TableKeys  *table = keys_of(relation);
+
+	return table->has_primary && hash_of_key(&table->keys[0], table_id, row, hash);
+}

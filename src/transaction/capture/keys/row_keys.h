@@ -31,4 +31,7 @@ extern void row_keys_add_row_lock(Relation relation, uint64 table_id, ItemPointe
  */
 extern bool row_keys_primary_hash(Relation relation, uint64 table_id, Oid index, const Datum *values, uint64 *hash);
 
+/* The hash of the row's primary key.  Returns false if the table has none, or a column of it is null. */
+extern bool row_keys_row_hash(Relation relation, uint64 table_id, TupleTableSlot *row, uint64 *hash);
+
 #endif							/* QUORUM_ROW_KEYS_H */

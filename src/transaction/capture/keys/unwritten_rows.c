@@ -7,6 +7,7 @@
  * not be locked.  The first is seen where it happens: the condition is replaced in the executor's state by one that calls the original.
  * So is the row that ON CONFLICT DO SELECT FOR … locks, whatever the condition says.
  * The others are seen when the node that locks asks for its next row, and has not written, or not returned, the last one.
+ * The rows that it is fed with are also shown to row_waits.c, before they are locked.
  *
  * Must never change what the statement does.
  *
@@ -33,6 +34,7 @@
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
 #include "transaction/capture/keys/row_keys.h"
+#include "transaction/capture/keys/row_waits.h"
 #include "transaction/capture/keys/unwritten_rows.h"
 
 static const ReplicatedTable *
@@ -204,13 +206,14 @@ watch_partition(ModifyTableState *node, TupleTableSlot *row)
 
 /* ---- what nodes that lock rows are fed with ---- */
 
-/* Beneath each LockRows, and each ModifyTable that updates, deletes or routes upserts; found by the node that feeds it. */
+/* Beneath each LockRows, and each ModifyTable that updates, deletes or upserts; found by the node that feeds it. */
 typedef struct Feed
 {
 	dlist_node	link;
 	PlanState  *source;
 	ExecProcNodeMtd original;
-	ModifyTableState *writer;	/* exactly one of these three is set */
+	ModifyTableState *writer;	/* exactly one of these four is set */
+	ModifyTableState *upserter;
 	ModifyTableState *router;
 	LockRowsState *locker;
 	NoteLockedRows note_locked_rows;
@@ -275,6 +278,7 @@ take_candidate(Feed *feed, TupleTableSlot *slot)
 	feed->candidate = *(ItemPointer) DatumGetPointer(place);
 	feed->processed = feed->writer->ps.state->es_processed;
 	feed->has_candidate = true;
+	row_waits_before_write(feed->writer->resultRelInfo->ri_RelationDesc, &feed->candidate);
 }
 
 /* It is asked for the next row, so what was to be done with the last one is done. */
@@ -294,6 +298,10 @@ feed_next(PlanState *source)
 		take_candidate(feed, slot);
 	else if (feed->router != NULL)
 		watch_partition(feed->router, slot);
+	else if (feed->upserter != NULL && !TupIsNull(slot))
+		row_waits_before_upsert(feed->upserter, slot);
+	else if (!TupIsNull(slot))
+		row_waits_before_lock(feed->locker, slot);
 	return slot;
 }
 
@@ -332,6 +340,8 @@ unwritten_rows_watch_writer(ModifyTableState *node)
 		else if (relation_has_replicated_schema(RelationGetRelid(node->rootResultRelInfo->ri_RelationDesc)))
 			watch_feed(outerPlanState(node))->router = node;
 	}
+	if (((ModifyTable *) node->ps.plan)->onConflictAction == ONCONFLICT_UPDATE && node->mt_partition_tuple_routing == NULL)
+		watch_feed(outerPlanState(node))->upserter = node;
 	if (may_fail && node->mt_nrels == 1 && AttributeNumberIsValid(node->resultRelInfo->ri_RowIdAttNo))
 		watch_feed(outerPlanState(node))->writer = node;
 }
