@@ -134,7 +134,8 @@ join_check_links(PeerConnection *member, const char *node_name, const char *conn
 				 const List *checked)
 {
 	bool		stores_password = wanted == LINKS_WITH_PASSWORDS;
-	PeerResult *others = peer_query(member, others_query, 2, (const char *[]) {node_name, conninfo_for_display(conninfo)});
+	const char *parameters[] = {node_name, conninfo_for_display(conninfo)};
+	PeerResult *others = peer_query(member, others_query, 2, parameters);
 	List	   *links = NIL;
 
 	for (int i = 0; i < others->row_count; i++)

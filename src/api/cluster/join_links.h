@@ -18,7 +18,7 @@ typedef enum JoinLinks
 
 /*
  * Tries all at once, and raises an error that names the first missing link.  Skips the members that `member` cannot
- * reach, and those in `checked`, the result of an earlier call.  LINKS_WITH_PASSWORDS keeps its connections (peer_keep()).
+ * reach, and those in `checked`, the result of an earlier call.  LINKS_WITH_PASSWORDS keeps its connections.
  */
 extern List *join_check_links(PeerConnection *member, const char *node_name, const char *conninfo, JoinLinks wanted,
 							  const List *checked);

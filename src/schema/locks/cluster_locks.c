@@ -303,7 +303,8 @@ try_everywhere(const List *tables, bool with_dependents)
 			continue;
 		reached = lappend(reached, call);
 		if (with_dependents && tables != NIL)
-			peer_send_command(call->peer, HOLD_TABLES_SQL, 4, hold_parameters(describe_tables(tables, true, true), TRIAL_WAIT_MS));
+			peer_send_command(call->peer, HOLD_TABLES_SQL, 4,
+							  hold_parameters(describe_tables(tables, true, true), TRIAL_WAIT_MS));
 	}
 	call_hold_tables(reached, describe_tables(tables, false, false), TRIAL_WAIT_MS, true);
 	foreach(cell, reached)

@@ -259,7 +259,8 @@ held_peers_open(const List *calls, bool dials_unknown)
 		if (call->why_not != NULL ||
 			(dials_unknown ? member_has_fallen_silent(member) : known_node_is_lost(member->node_id)))
 			continue;
-		if (!peer->is_cached && peer->connection != NULL && (peer->is_beginning || peer_is_in_transaction(peer->connection)))
+		if (!peer->is_cached && peer->connection != NULL &&
+			(peer->is_beginning || peer_is_in_transaction(peer->connection)))
 		{
 			call->peer = peer->connection;
 			continue;

@@ -570,13 +570,16 @@ static void
 read_answer(PeerConnection *peer, SentQuery *query)
 {
 	Deadline	deadline = deadline_in_ms(peer->query_timeout_ms);
+	int			nulls = 0;
 
 	while (!query->is_answered)
 	{
 		PGresult   *result = peer->has_failed ? NULL : next_result(peer, deadline);
 		const char *severity = PQresultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED);
 
-		if (result == NULL && (peer->has_failed || PQstatus(peer->conn) == CONNECTION_BAD))
+		/* One NULL ends a statement's results.  A second means that libpq expects nothing more. */
+		nulls = result == NULL ? nulls + 1 : 0;
+		if (nulls > 1)
 			raise_lost_connection(peer);
 		if (result == NULL)
 			continue;
