@@ -26,6 +26,12 @@ QuorumCluster::wait_until('a stored key', sub {
 my $key_count = $leader->sql($keys);
 
 InDoubt::crash($node, $leader, 10, accepted => q{SET LOCAL quorum.token = 'ten'});
+
+# pg_upgrade starts the old server like this, and then refuses to go on if it finds a prepared transaction.
+$node->wait_for_remains;
+command_ok([ qw(pg_ctl start -w -o -b -D), $node->data_dir, '-l', $node->logfile ], 'the server starts for pg_upgrade');
+is($node->sql('SELECT count(*) FROM pg_prepared_xacts'), 2, 'with its transactions in doubt');
+command_ok([ qw(pg_ctl stop -D), $node->data_dir ], 'and stops');
 $node->start;
 InDoubt::is_settled($node, 10, 'after a restart');
 $cluster->all_show($keys, $key_count + 1, 'its idempotency key is stored');
