@@ -230,6 +230,8 @@ def init(arguments: argparse.Namespace, report: Report) -> Exit:
             report.step("replicate all databases")
         return Exit.OK
     access.create_role(local, login, report)
+    if server.setting(settings.PLAIN_STANDBYS) == "on":  # the join of the last standby resets it
+        local.run(f"GRANT ALTER SYSTEM ON PARAMETER {settings.PLAIN_STANDBYS} TO {local.identifier(login.role)}")
     access.expect_peers(local, login.role, nodes, report)
 
     # create_cluster() sets the mode last, so a run that was interrupted may have left another one.

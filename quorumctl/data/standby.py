@@ -12,6 +12,7 @@ from ..base.report import Report
 from ..membership import voters
 from ..membership import cluster as clusters
 from ..membership.cluster import Cluster
+from ..node import settings
 from .undo import Undo
 
 POLL_SECONDS = 0.1
@@ -202,6 +203,19 @@ def drop_slot(cluster: Cluster, slot: dict[str, Any], report: Report) -> None:
                 node.run("SELECT pg_drop_replication_slot(%s)", slot["name"])
 
     clusters.retry(drop)
+
+
+def allow_prepared_transactions(cluster: Cluster, report: Report) -> None:
+    """Undoes settings.protect_standbys() on the members whose last standby has joined."""
+    for member in _data_nodes(cluster):
+        with cluster.connect(member) as node:
+            if (node.value("SELECT current_setting(%s, true) = 'on' AND has_parameter_privilege(%s, 'ALTER SYSTEM')",
+                           settings.PLAIN_STANDBYS, settings.PLAIN_STANDBYS)
+                    and not settings.has_standbys(node)
+                    and report.step(f"reset {settings.PLAIN_STANDBYS} on {member['node_name']}")):
+                node.run(f"ALTER SYSTEM SET {settings.PLAIN_STANDBYS} = off")
+                report.warn(f"after its next restart, {member['node_name']} accepts transactions that write "
+                            "both replicated and local tables")
 
 
 def _primary_position(cluster: Cluster, local: Connection) -> Optional[str]:

@@ -158,11 +158,16 @@ def for_node(server: Server, database: str, node: Address, libraries: Iterable[s
     return wanted
 
 
+def has_standbys(primary: Connection) -> bool:
+    """Links between nodes appear in pg_stat_replication too, but stay in the state "startup"."""
+    return bool(primary.setting("synchronous_standby_names") or primary.value(
+        "SELECT true FROM pg_stat_replication WHERE state <> 'startup'"
+        " UNION SELECT true FROM pg_replication_slots WHERE slot_type = 'physical'"))
+
+
 def protect_standbys(server: Server, local: Connection, wanted: Settings, report: Report) -> None:
     """A hot standby stops replaying when its primary has higher limits than it has."""
-    if local.setting("synchronous_standby_names") or local.value(
-            "SELECT true FROM pg_stat_replication UNION SELECT true FROM pg_replication_slots"
-            " WHERE slot_type = 'physical'"):
+    if has_standbys(local):
         for name in MINIMUM:
             if (value := wanted.pop(name)) != server.setting(name):
                 report.warn(f"{name} stays at {server.setting(name)} because this server has "
@@ -172,7 +177,8 @@ def protect_standbys(server: Server, local: Connection, wanted: Settings, report
         if "pg_quorum" not in local.setting("shared_preload_libraries"):
             wanted[PLAIN_STANDBYS] = "on"
             report.warn("because this server has standbys, a transaction cannot write both replicated and local "
-                        f"tables; reset {PLAIN_STANDBYS} and restart after they have joined or loaded pg_quorum")
+                        f"tables until they have joined; or let them load pg_quorum, reset {PLAIN_STANDBYS} "
+                        "and restart")
 
 
 def of_pg_quorum(donor: Connection) -> Settings:

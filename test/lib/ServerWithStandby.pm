@@ -219,6 +219,8 @@ sub assert_moved
 			'', "$name has all acknowledged migrations");
 		is($node->sql(q{SELECT current_setting('synchronous_standby_names'), count(*) FROM pg_replication_slots}),
 			'|0', "$name neither waits nor keeps WAL for the former standby");
+		isnt($node->sql(q{SELECT setting FROM pg_file_settings WHERE name = 'quorumctl.plain_standbys' ORDER BY seqno DESC LIMIT 1}),
+			'on', "$name may prepare transactions after a restart");
 		is($node->sql(q{SELECT bool_and(ssl) FROM pg_stat_activity JOIN pg_stat_ssl USING (pid) WHERE usename = 'quorum_link'}),
 			't', "the links to $name use TLS");
 	}
