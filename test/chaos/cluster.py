@@ -147,9 +147,17 @@ class Cluster:
         return True
 
     def try_rejoin(self, node, via):
-        """Returns whether the call has succeeded."""
-        return node.attempt(f"CALL quorum.rejoin_cluster('{node.name}', '{node.peer_conninfo()}', "
-                            f"via => '{via.peer_conninfo('postgres')}')", 60) is not None
+        """Returns whether the call has succeeded, or the node has gone on after the operator's word."""
+        if node.attempt(f"CALL quorum.rejoin_cluster('{node.name}', '{node.peer_conninfo()}', "
+                        f"via => '{via.peer_conninfo('postgres')}')", 60) is not None:
+            return True
+        if node.attempt("SELECT last_error ~ 'keep_references' FROM quorum.status", 5) != [(True,)]:
+            return False
+
+        # KeyOperator answers.  Another call would begin a new copy, which that answer does not cover.
+        is_back = ("SELECT is_voter AND NOT joining AND last_error IS NULL FROM quorum.nodes"
+                   f" WHERE node_name = '{node.name}'")
+        return bool(wait_for(lambda: node.attempt(is_back, 5) == [(True,)], 60))
 
     def leader(self):
         for node in self.data_nodes:

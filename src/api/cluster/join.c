@@ -40,6 +40,7 @@
 #include "base/node/snapshot_progress.h"
 #include "base/util/progress.h"
 #include "base/util/wait.h"
+#include "ipc/apply/resync_state.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/proposals/proposal_queue.h"
 #include "ipc/proposals/turn.h"
@@ -391,10 +392,12 @@ cannot_copy_tables(void)
 		!shmem_error_is_shown(ERROR_OF_DONOR_WAIT);
 }
 
+/* earlier_refusals: resync_state_refusals() when the wait began. */
 static void
-refuse_failed_apply(void)
+refuse_failed_apply(uint32 earlier_refusals)
 {
-	bool		cannot_copy = cannot_copy_tables();
+	bool		needs_consent = resync_state_refusals() != earlier_refusals;
+	bool		cannot_copy = needs_consent || cannot_copy_tables();
 
 	if (pg_atomic_read_u32(&QuorumShmem->apply_failed) == 0 && !cannot_copy)
 		return;
@@ -403,6 +406,8 @@ refuse_failed_apply(void)
 			 cannot_copy ? errmsg("this node has joined the cluster, but cannot copy its tables") :
 			 errmsg("this node has joined the cluster, but cannot apply its log"),
 			 errdetail_internal("%s", shmem_last_error()),
+			 needs_consent ? errhint("Check the local rows, and call quorum.resync(keep_references => true) on this "
+									 "node. That completes the join; do not repeat it.") :
 			 errhint("Fix the cause. The node then continues automatically.")));
 }
 
@@ -472,6 +477,7 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 {
 	Deadline	next_report = deadline_in_ms(PROGRESS_INTERVAL_MS);
 	int64		out_since = monotonic_us();
+	uint32		refusals = resync_state_refusals();
 
 	for (;;)
 	{
@@ -480,7 +486,7 @@ wait_until_in(uint32 node_id, uint64 target_index, bool as_voter)
 		shmem_get_status(&status);
 		if (has_its_role(&status, node_id, as_voter) && turn_applied_index() >= target_index)
 			return;
-		refuse_failed_apply();
+		refuse_failed_apply(refusals);
 		refuse_if_out(&status, &out_since);
 		report_progress(target_index, &next_report);
 		wait_for_change(STATUS_INTERVAL_MS, JOIN_GOES_ON);
@@ -493,7 +499,7 @@ wait_for_own_sequences(void)
 {
 	while (interleaving_is_joining())
 	{
-		refuse_failed_apply();
+		refuse_failed_apply(resync_state_refusals());
 		if (shmem_node_is_out())
 			report_node_is_out();
 		shmem_wake_apply();		/* it skips a table that is locked, and then sleeps */

@@ -15,6 +15,7 @@ typedef struct ResyncState
 	volatile bool is_announced;
 	volatile bool asks_for_clone;
 	volatile bool is_pending;
+	volatile uint32 refusals;
 	uint64		late_table_id;
 	ResyncRequest request;
 	ResyncResult result;		/* of the latest request that has finished */
@@ -66,6 +67,18 @@ bool
 resync_state_asks_for_clone(void)
 {
 	return shared->asks_for_clone;
+}
+
+void
+resync_state_count_refusal(void)
+{
+	shared->refusals++;			/* only the apply worker writes it */
+}
+
+uint32
+resync_state_refusals(void)
+{
+	return shared->refusals;
 }
 
 void

@@ -38,6 +38,10 @@ extern char *resync_state_text(void);	/* palloc'd; empty while apply is running 
 extern bool resync_state_is_announced(void);
 extern bool resync_state_asks_for_clone(void);
 
+/* Counts the copies that local references have made fail.  No retry helps then, so a join stops waiting. */
+extern void resync_state_count_refusal(void);
+extern uint32 resync_state_refusals(void);
+
 /* The ID of a suspended table whose resumption this node has missed; 0 if none.  It is never cleared. */
 extern void resync_state_note_late(uint64 table_id);
 extern uint64 resync_state_late_table(void);

@@ -121,13 +121,12 @@ $n3->stop;
 $n1->sql(q{SELECT quorum.remove_node('n3')}, timeout => 120);
 $n1->sql(q{UPDATE users SET name = 'renamed' WHERE id = 2});
 $n3->start;
-my $rejoin = WaitingSession->new($n3);
-$rejoin->send("CALL quorum.rejoin_cluster($arguments)");
-ok($n3->poll_query_until('postgres', q{SELECT last_error ~ 'keep_references' FROM quorum.status}),
-	'a rejoin waits, because the UPDATE that it has missed looks like a reused key');
+$n3->refuses('a rejoin, because the UPDATE that it has missed looks like a reused key', "CALL quorum.rejoin_cluster($arguments)",
+	'55000', qr/may have been deleted and replaced.*HINT: .*keep_references => true/s);
 $n3->sql('SELECT quorum.resync(keep_references => true)', timeout => 120);
-is($rejoin->outcome(120) . ' ' . $n3->sql($owners), '00000 renamed', q{the operator's word lets it finish});
-$rejoin->finish;
+ok($n1->poll_query_until('postgres', q{SELECT is_voter AND NOT joining AND last_error IS NULL FROM quorum.nodes WHERE node_name = 'n3'}),
+	q{the operator's word completes it});
+n3_resumes('renamed', 'with the references');
 
 # ---- a join of a server with rows of its own
 $n3->sql('SELECT quorum.leave_cluster()', timeout => 120);
