@@ -233,6 +233,16 @@ COMMENT ON FUNCTION quorum.align_rules(regclass) IS
 	'gives all nodes this node''s owner, privileges, policies and triggers of a marked table, or of '
 	'all marked tables';
 
+/* ---- configuration ---- */
+
+/* A grant on pg_reload_conf() would be in every dump of the database, and only a superuser could restore it. */
+CREATE FUNCTION quorum.reload_conf() RETURNS bool
+	AS 'pg_reload_conf' LANGUAGE internal VOLATILE;
+REVOKE ALL ON FUNCTION quorum.reload_conf() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.reload_conf() TO quorum_admin;
+COMMENT ON FUNCTION quorum.reload_conf() IS
+	'internal: makes this server reload its configuration files';
+
 /* ---- superseded functions ---- */
 
 CREATE OR REPLACE FUNCTION quorum.record_slots(report jsonb) RETURNS void

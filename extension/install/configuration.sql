@@ -76,6 +76,14 @@ COMMENT ON FUNCTION quorum.check_setting(text, text) IS
 	'internal: raises an error if this server would not start or admit logins with the value; '
 	'NULL is a reset';
 
+/* A grant on pg_reload_conf() would be in every dump of the database, and only a superuser could restore it. */
+CREATE FUNCTION quorum.reload_conf() RETURNS bool
+	AS 'pg_reload_conf' LANGUAGE internal VOLATILE;
+REVOKE ALL ON FUNCTION quorum.reload_conf() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION quorum.reload_conf() TO quorum_admin;
+COMMENT ON FUNCTION quorum.reload_conf() IS
+	'internal: makes this server reload its configuration files';
+
 /* A session cannot see the server's value of a setting that its client, role or database sets. */
 CREATE FUNCTION quorum.file_settings(OUT name text, OUT setting text) RETURNS SETOF record
 	LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp

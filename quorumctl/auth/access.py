@@ -264,7 +264,6 @@ def create_role(local: Connection, login: Login, report: Report) -> None:
     statements += [
         f"GRANT quorum_admin, pg_monitor TO {role}",
         f"GRANT CONNECT ON DATABASE {local.identifier(login.database)} TO {role}",
-        f"GRANT EXECUTE ON FUNCTION pg_reload_conf() TO {role}",
         f"GRANT ALTER SYSTEM ON PARAMETER {', '.join(settings)} TO {role}"]
     if report.step(f"set up role {login.role}"):
         local.run("; ".join(statements))  # one transaction

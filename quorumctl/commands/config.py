@@ -125,7 +125,7 @@ def _check_value(node: Connection, name: str, value: Optional[str]) -> None:
 
 def _reload(node: Connection) -> None:
     before = node.value("SELECT pg_conf_load_time()")
-    node.run("SELECT pg_reload_conf()")
+    node.run(f"SELECT {clusters.reload_function(node)}()")
 
     def check() -> None:
         if node.value("SELECT pg_conf_load_time()") == before:
@@ -136,8 +136,8 @@ def _reload(node: Connection) -> None:
 
 def _check_alter_system(node: Connection, name: str, value: Optional[str]) -> None:
     node.run("SELECT current_setting(%s)", name)
-    if not node.value("SELECT has_parameter_privilege(%s, 'ALTER SYSTEM')"
-                      " AND has_function_privilege('pg_reload_conf()', 'EXECUTE')", name):
+    if not (node.value("SELECT has_parameter_privilege(%s, 'ALTER SYSTEM')", name)
+            and clusters.may_call(node, clusters.reload_function(node))):
         place = "that node" if clusters.is_witness(node) else "the leader"
         raise Refused(f'role "{node.user}" may not change {name} on {node.label}',
                       f"Connect with -d as a superuser, or on {place} run: "

@@ -121,7 +121,7 @@ def _provide_copies(cluster: Cluster, copies: int, report: Report) -> None:
 
 def _clear_names(primary: Connection) -> None:
     primary.run("ALTER SYSTEM SET synchronous_standby_names = ''")
-    primary.run("SELECT pg_reload_conf()")
+    primary.run(f"SELECT {clusters.reload_function(primary)}()")
 
     def check() -> None:
         if primary.setting("synchronous_standby_names"):
@@ -147,7 +147,7 @@ def _restore_names(cluster: Cluster, member: Row, name: str, statement: str, rep
             if (name,) not in primary.run(STANDBYS):
                 raise Failure("this standby does not stream from it")
             primary.run(statement)
-            primary.run("SELECT pg_reload_conf()")
+            primary.run(f"SELECT {clusters.reload_function(primary)}()")
 
     report.step(f"restore synchronous_standby_names on {member['node_name']}")
     try:

@@ -115,6 +115,11 @@ def may_call(node: Connection, function: str) -> bool:
     return bool(node.value("SELECT has_function_privilege(to_regproc(%s), 'EXECUTE')", function))
 
 
+def reload_function(node: Connection) -> str:
+    """Extension 1.5 lacks the first, and its peer role may call the second."""
+    return "quorum.reload_conf" if may_call(node, "quorum.reload_conf") else "pg_reload_conf"
+
+
 def is_witness(node: Connection) -> bool:
     """The role shows that only of a voter."""
     try:

@@ -24,7 +24,7 @@ SELECT functions_are('quorum', ARRAY['capture', 'capture_truncate', 'peer_stream
 	'promote_nodes', 'demote_node', 'request_voters', 'try_link',
 	'hold_log', 'release_log', 'request_log_hold', 'node_log_holds', 'node_problems', 'node_databases', 'log_lineage', 'check_join',
 	'record_slots', 'drop_slot', 'node_slots', 'wal_free_bytes', 'current_position', 'index_at_position', 'advance_slot',
-	'check_setting', 'file_settings', 'set_server_setting', 'set_login_rule', 'check_config', 'request_config',
+	'check_setting', 'reload_conf', 'file_settings', 'set_server_setting', 'set_login_rule', 'check_config', 'request_config',
 	'wait_for', 'last_commit_index', 'outcome', 'commit_verdict', 'end_commit_in_doubt',
 	'verify', 'verify_schema', 'definition_lines', 'diverging_keys', 'repair', 'compare_begin', 'compare_taken', 'bucket_sums', 'bucket_rows',
 	'node_status', 'node_status_1_5', 'node_members', 'node_members_1_5', 'node_counters_1_5', 'node_peers', 'node_progress', 'reset_stats', 'last_conflicts', 'log_entries',

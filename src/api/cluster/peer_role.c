@@ -144,9 +144,8 @@ grant_statements(const char *name)
 	const char *quoted = quote_identifier(name);
 
 	return psprintf("GRANT quorum_admin, pg_monitor TO %s; GRANT CONNECT ON DATABASE %s TO %s;"
-					" GRANT EXECUTE ON FUNCTION pg_reload_conf() TO %s; GRANT ALTER SYSTEM ON PARAMETER"
-					" max_worker_processes, synchronous_standby_names, %s TO %s",
-					quoted, quote_identifier(quorum_database), quoted, quoted,
+					" GRANT ALTER SYSTEM ON PARAMETER max_worker_processes, synchronous_standby_names, %s TO %s",
+					quoted, quote_identifier(quorum_database), quoted,
 					internal_query_value("SELECT string_agg(name, ', ') FROM pg_settings WHERE name LIKE"
 										 " 'quorum.%' AND context <> 'internal'", 0, NULL, NULL), quoted);
 }

@@ -9,9 +9,7 @@ use QuorumCluster;
 use SameDatabase;
 use Test::More;
 
-# A dump would have quorum.init()'s grant on pg_reload_conf(), which only a superuser can restore.
-my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, by_hand => 1,
-	conf => "quorum.election_timeout = '10s'\n");
+my $cluster = QuorumCluster->new(setup => 'tables', nodes => 2, conf => "quorum.election_timeout = '10s'\n");
 my $origin = $cluster->wait_for_leader;
 my ($replica) = $cluster->followers;
 
