@@ -49,6 +49,7 @@
 #include "log/entries/writeset.h"
 #include "log/sequences/interleaving.h"
 #include "replica/subscriptions/subscriptions.h"
+#include "schema/marked_tables/grant_locks.h"
 #include "schema/marked_tables/local_keys.h"
 #include "tables/definitions/table_rules.h"
 #include "tables/rows/existing_copy.h"
@@ -346,6 +347,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 		NewTable   *table = palloc0(sizeof(NewTable));
 
 		table_needs_hold(table_needs(lfirst_oid(cell)));
+		grant_locks_for_marking(lfirst_oid(cell));
 		table->table_id = replicated_table_draw_id(own_node_id);
 		table_copy_reserve_name(relation, table->table_id);
 		check_not_replicated(relation, own_node_id);

@@ -94,6 +94,25 @@ is($replicating->outcome, '00000', 'a table that has just got a column is replic
 $replicating->run(q{COMMIT; INSERT INTO grown VALUES (1, 'glad')});
 $cluster->assert_same_digest('grown', 'with that column');
 
+# ---- privileges: PostgreSQL changes them without a lock, but each change is in the marking or follows it
+$_->sql('CREATE ROLE clerk; CREATE TABLE till (id serial PRIMARY KEY); GRANT SELECT ON till TO clerk') foreach $cluster->nodes;
+$changing->run('BEGIN; GRANT UPDATE (id) ON till TO clerk');
+my $marking = begin_to_wait($first, q{BEGIN; SELECT quorum.replicate('till')});
+$changing->run('COMMIT');
+is($marking->outcome, '00000', 'a marking follows an open GRANT') or diag($marking->error);
+my $granting = begin_to_wait($first, 'GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO clerk');
+my $revoking = begin_to_wait($second, 'REVOKE SELECT ON till FROM clerk');
+$marking->run('COMMIT');
+foreach my $case ([ $granting, 'GRANT USAGE ON SEQUENCE till_id_seq TO clerk' ], [ $revoking, 'REVOKE SELECT ON till FROM clerk' ])
+{
+	my ($session, $retry) = @$case;
+	like($session->outcome, qr/^(?:00000|40001)$/, "then it runs, or can be repeated: $retry") or diag($session->error);
+	$first->sql($retry) if $session->outcome eq '40001';
+}
+$cluster->wait_applied;
+is($_->sql(q{SELECT has_column_privilege('clerk', 'till', 'id', 'UPDATE'), has_sequence_privilege('clerk', 'till_id_seq', 'USAGE'),
+		has_table_privilege('clerk', 'till', 'SELECT')}), 't|t|f', $_->name . ' has all three changes') foreach $cluster->nodes;
+
 # ---- dropped_elsewhere, and not committed yet
 $_->sql('CREATE TYPE brief AS (a int)') foreach $cluster->nodes;
 $first->sql('CREATE TABLE letter (id int PRIMARY KEY, b brief)');
