@@ -523,6 +523,24 @@ def crawling_disk(nemesis, node):
     _stall_disk(nemesis, node, 4)
 
 
+@fault(interval=4)
+def slow_holder(nemesis, node):
+    """A follower's journal keeps up, but is late with each entry.  If the follower holds a lease, it loses that."""
+    def holds_lease():
+        return leader.attempt(f"SELECT holds_lease FROM quorum.nodes WHERE node_name = '{node.name}'", 5) == [(True,)]
+
+    def write_and_look():
+        leader.attempt(_SMALL_WRITE, 5, nemesis.cluster.database)
+        return not holds_lease()
+
+    leader = nemesis.leader_other_than(node)
+    if not leader or not wait_for(holds_lease, 1):
+        return
+    with node.stalled_disk(nemesis.rng.choice([0.1, 0.15]), 'write', '/segment_'):
+        nemesis.journal.counts['leases lost by slow holders'] += bool(wait_for(write_and_look, 5))
+        nemesis.pause(0.5, 3)
+
+
 @fault(fits=lambda layout: CAN_PARTITION and not layout.plain)
 def partition(nemesis, node):
     """The node loses one link or both, in one direction or both."""

@@ -179,7 +179,7 @@ class Server:
     def stalled_disk(self, seconds, call, files):
         """See test/programs/stalling_disk.c."""
         rule = Path(f'{self.data}.stall')
-        rule.write_text(f'{seconds * 1000} {call} {files}')
+        rule.write_text(f'{round(seconds * 1000)} {call} {files}')
         try:
             yield
         finally:
