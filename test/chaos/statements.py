@@ -29,7 +29,10 @@ ALL_SETUPS = 'server marked other'
 ROWS = {
     'bank': Kind('acct', [
         'UPDATE acct SET balance = balance - {x} WHERE id = {k} ; '
-        'UPDATE acct SET balance = balance + {x} WHERE id = {a} % 30']),
+        'UPDATE acct SET balance = balance + {x} WHERE id = {a} % 30',
+        # Four hot rows, in any order: writers wait for each other across nodes, and some deadlock.
+        'SELECT FROM acct WHERE id = {x} FOR UPDATE ; UPDATE acct SET balance = balance - 1 WHERE id = {x} ; '
+        'UPDATE acct SET balance = balance + 1 WHERE id = {a} % 4']),
     'upsert': Kind('kv', [
         'INSERT INTO kv (id, n) VALUES ({a}, 1), ({b} + 40, 1) ON CONFLICT (id) DO UPDATE SET n = kv.n + 1',
         'INSERT INTO kv (id, n) VALUES ({a}, {r}) ON CONFLICT DO NOTHING',
