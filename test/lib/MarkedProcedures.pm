@@ -145,6 +145,10 @@ sub _attend
 	$cluster->execute($machine, 'ALTER TABLE own.invoice ADD FOREIGN KEY (account) REFERENCES account ON DELETE CASCADE')
 	  if $lacks_key;
 	return if $status == 0 || $may_fail && $status >> 8 == $DEGRADED;
+
+	# A rejoin cannot tell the updates that it has missed from reused keys.  Its operator can.
+	return $cluster->execute($machine, 'SELECT quorum.resync(keep_references => true)')
+	  if $output =~ /ERROR: .*cannot copy its tables\nDETAIL: .*own\.invoice .* may have been deleted and replaced/;
 	die "@command fails:\n$output" unless $may_fail && $output =~ /trial\.|coupon|voucher/;
 	$change->make_way;
 	return _attend($cluster, $machine, $change, @command) unless $command[-1] =~ /^SELECT/ && $output =~ /has joined/;
