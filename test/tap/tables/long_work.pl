@@ -102,4 +102,11 @@ open_gate(8);
 is($migration->outcome, '00000', 'and when the migration reaches a table that an entry is writing');
 $cluster->all_show('SELECT sum(n) FROM busy', -5, 'no write is lost');
 
+# ---- A learner confirms what has taken two seconds.
+$origin->sql(sprintf q{SELECT quorum.demote_node('%s')}, $replicas[0]->name);
+begin_long_work(9, 'SELECT pg_sleep(2); INSERT INTO indexed VALUES (-9); ALTER TABLE indexed ADD c int');
+is($replicas[0]->sqlstate(q{SET statement_timeout = '8s'; UPDATE busy SET n = 0 WHERE id = 1}), '', 'a learner goes on too');
+open_gate(9);
+is($migration->outcome, '00000', 'and the migration commits');
+
 done_testing();
