@@ -24,7 +24,7 @@ FIXED_PLANS = {
     # An odd name, and equal copies.
     8: _plan(rows='bank upsert cascade toast keyless sequence site-rows newly-marked-rows delete-referenced',
              ddl='column constraint marked-default marked-type marked-rename marked-cascade marked-rules mark-new '
-                 'site-objects',
+                 'site-objects marked-long',
              all_ddl='column marked-default marked-type marked-rename marked-cascade',
              maintenance='monitor',
              faults='terminate miss-release switchover',

@@ -378,6 +378,14 @@ DDL = {
         'ALTER TABLE {t} ALTER n TYPE bigint',
         'ALTER TABLE {t} ALTER n TYPE int',
         'ALTER TABLE {t} ALTER n TYPE int USING (n + {r}) % 1000000'], setups='marked'),
+    # After 250 ms, a transaction is confirmed beside the log.
+    'marked-long': Kind('big', ['SELECT pg_sleep(0.3) ; ' + work for work in (
+        'ALTER TABLE {t} ALTER n TYPE bigint ; ALTER TABLE {t} ALTER n TYPE int',
+        'CREATE UNIQUE INDEX {t}_long ON {t} (n, id) ; DROP INDEX {t}_long',
+        'ALTER TABLE {t} ALTER n SET DEFAULT {a} ; UPDATE big SET n = n + 1 WHERE id = {a}',
+        "ALTER TABLE big ALTER n SET DEFAULT {a} ; TRUNCATE big ; "
+        "INSERT INTO big (id, n, v) SELECT g, {r}, repeat('x', 1500) FROM generate_series(0, 1199) g")],
+        setups='marked'),
     'marked-rename': Kind('scratch', [
         'ALTER TABLE t0 RENAME TO tx ; ALTER TABLE t1 RENAME TO t0 ; ALTER TABLE tx RENAME TO t1',
         'ALTER TABLE bill RENAME TO invoice',
