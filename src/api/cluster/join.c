@@ -143,11 +143,14 @@ refuse_new_adoption(PeerConnection *leader, uint64 adoption_index)
 
 /* Sends `query` ahead, unless that is NULL. */
 static PeerConnection *
-connect_and_ask(const char *via, const char *query)
+connect_and_ask(const char *via, const char *query, AskAhead ask_ahead, const void *argument)
 {
 	static const char member_query[] = "SELECT FROM quorum.status WHERE node_name IS NOT NULL";
 	PeerConnection *peer = peer_connect(via, NULL, "the node specified by \"via\"", NULL);
 
+	/* These come first, so that no answer is outstanding if the connection is closed after our own. */
+	if (ask_ahead != NULL)
+		ask_ahead(peer, argument);
 	peer_send_ahead(peer, member_query, 0, NULL);
 	if (query != NULL)
 		peer_send_ahead(peer, query, 0, NULL);
@@ -162,20 +165,20 @@ connect_and_ask(const char *via, const char *query)
 }
 
 PeerConnection *
-connect_to_member(const char *via)
+connect_to_member(const char *via, AskAhead ask_ahead, const void *argument)
 {
-	return connect_and_ask(via, NULL);
+	return connect_and_ask(via, NULL, ask_ahead, argument);
 }
 
 /*
  * A connection to the leader: the one that `via` gives, or on from there, as the same role.
  */
 PeerConnection *
-connect_to_leader(const char *via)
+connect_to_leader(const char *via, AskAhead ask_ahead, const void *argument)
 {
 	static const char query[] = "SELECT s.node_name, s.role, n.node_name, n.conninfo "
 		"FROM quorum.status AS s LEFT JOIN quorum.nodes AS n ON n.is_leader";
-	PeerConnection *peer = connect_and_ask(via, query);
+	PeerConnection *peer = connect_and_ask(via, query, ask_ahead, argument);
 	PeerResult *status = peer_query(peer, query, 0, NULL);
 	PeerConnection *leader;
 	char	   *target;
@@ -192,6 +195,8 @@ connect_to_leader(const char *via)
 	target = psprintf("the leader, node \"%s\"", status->rows[0][2]);
 	leader = peer_connect(status->rows[0][3], peer_user(peer), target, NULL);
 	peer_close(peer);
+	if (ask_ahead != NULL)
+		ask_ahead(leader, argument);
 	check_is_quorum_node(leader, target, "quorum_admin");
 	return leader;
 }
@@ -199,7 +204,7 @@ connect_to_leader(const char *via)
 PeerConnection *
 await_leader(const char *via)
 {
-	PeerConnection *peer = connect_to_member(via);
+	PeerConnection *peer = connect_to_member(via, NULL, NULL);
 	Deadline	deadline = deadline_in_ms(TAKE_IN_PATIENCE_MS);
 
 	while (peer_query(peer, "SELECT FROM quorum.status AS s, quorum.nodes AS n WHERE s.has_quorum AND n.is_leader"
@@ -207,7 +212,7 @@ await_leader(const char *via)
 		   !deadline_has_passed(deadline))
 		wait_for_change(RETRY_MS, "the members have not changed");
 	peer_close(peer);
-	return connect_to_leader(via);
+	return connect_to_leader(via, NULL, NULL);
 }
 
 /*
@@ -287,20 +292,31 @@ check_and_plan(PeerConnection *leader, const char *node_name, const Wishes *wish
 	return replays_log;
 }
 
+typedef struct Applicant
+{
+	const Wishes *wishes;
+	const IdentityFile *identity;
+} Applicant;
+
+static void
+ask_checks_ahead(PeerConnection *leader, const void *argument)
+{
+	const Applicant *applicant = argument;
+
+	peer_send_ahead(leader, adoption_query, 0, NULL);
+	if (!applicant->wishes->as_witness)
+		check_before_join_ahead(leader);
+	if (applicant->wishes->checked_links != NIL)	/* the checks may take long, but that caller asks once more */
+		join_check_links_ahead(leader, applicant->identity->node_name, applicant->identity->conninfo);
+}
+
 static void
 ask_to_be_taken_in(const char *via, const Wishes *wishes, IdentityFile *identity, Start *start)
 {
-	PeerConnection *leader = connect_to_leader(via);
-	uint64		adoption_index;
-	bool		replays_log;
+	PeerConnection *leader = connect_to_leader(via, ask_checks_ahead, &(Applicant) {wishes, identity});
+	uint64		adoption_index = adoption_index_of(leader);
+	bool		replays_log = check_and_plan(leader, identity->node_name, wishes, adoption_index, start);
 
-	peer_send_ahead(leader, adoption_query, 0, NULL);
-	if (!wishes->as_witness)
-		check_before_join_ahead(leader);
-	if (wishes->checked_links != NIL)	/* the checks may take long, but that caller asks once more */
-		join_check_links_ahead(leader, identity->node_name, identity->conninfo);
-	adoption_index = adoption_index_of(leader);
-	replays_log = check_and_plan(leader, identity->node_name, wishes, adoption_index, start);
 	(void) join_check_links(leader, identity->node_name, identity->conninfo,
 							wishes->as_voter ? LINKS_TO_VOTERS : LINKS_TO_LEADER, wishes->checked_links);
 	if (replays_log && !start->has_advanced_sequences)
@@ -631,7 +647,7 @@ quorum_check_join(PG_FUNCTION_ARGS)
 	refuse_if_member();
 	physical_copy_check_inheritance();
 	check_leads_to_instance(conninfo, "this node", own_instance_id());
-	leader = connect_to_leader(via);
+	leader = connect_to_leader(via, NULL, NULL);
 	(void) check_and_plan(leader, node_name, &(Wishes) {0}, adoption_index_of(leader), &(Start) {0});
 	peer_close(leader);
 	PG_RETURN_VOID();

@@ -9,8 +9,12 @@
 
 #include "transaction/remote/peer_query.h"
 
-extern PeerConnection *connect_to_member(const char *via);
-extern PeerConnection *connect_to_leader(const char *via);
+/* Calls peer_send_ahead() for the caller's first questions, so that they share a round trip with the checks. */
+typedef void (*AskAhead) (PeerConnection *peer, const void *argument);
+
+/* ask_ahead may be NULL. */
+extern PeerConnection *connect_to_member(const char *via, AskAhead ask_ahead, const void *argument);
+extern PeerConnection *connect_to_leader(const char *via, AskAhead ask_ahead, const void *argument);
 
 /* The same, but this waits for an election, also while `via` still names a leader that is lost. */
 extern PeerConnection *await_leader(const char *via);

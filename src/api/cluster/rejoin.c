@@ -312,7 +312,7 @@ quorum_rejoin_cluster(PG_FUNCTION_ARGS)
 	writer_await_start();
 	writer_outlive_change();
 	commits_in_doubt_settle_via(via);
-	leader = connect_to_leader(via);
+	leader = connect_to_leader(via, NULL, NULL);
 	refuse_suspended_tables(leader);
 	renames = missed_renames(leader);
 	has_same_history = shares_history_with(leader);

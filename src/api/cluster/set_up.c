@@ -258,13 +258,23 @@ join_call(FunctionCallInfo fcinfo)
 	return call;
 }
 
+static void
+ask_settings_ahead(PeerConnection *member, const void *argument)
+{
+	const JoinCall *call = argument;
+
+	peer_send_ahead(member, settings_query, 0, NULL);
+	join_check_links_ahead(member, call->node_name, call->conninfo);
+}
+
 /* Returns a connection to the member at `via`. */
 static PeerConnection *
 prepare_login(const JoinCall *call)
 {
 	/* First, so that a mistyped password or address changes nothing here. */
 	PeerConnection *member = connect_to_member(call->password == NULL ? call->via :
-											   conninfo_with_default(call->via, "password", call->password));
+											   conninfo_with_default(call->via, "password", call->password),
+											   ask_settings_ahead, call);
 
 	peer_keep(member, call->via);
 	choose_database();
@@ -277,21 +287,27 @@ prepare_login(const JoinCall *call)
 static void
 prepare_join(JoinCall *call, PeerConnection *member)
 {
-	peer_send_ahead(member, settings_query, 0, NULL);
 	call->checked_links = join_check_links(member, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS, NIL);
 	copy_settings(member);
 	peer_close(member);
 }
 
 static void
+ask_members_ahead(PeerConnection *leader, const void *argument)
+{
+	const JoinCall *call = argument;
+
+	peer_send_ahead(leader, standbys_query, 0, NULL);
+	join_check_links_ahead(leader, call->node_name, call->conninfo);
+}
+
+static void
 finish_join(const JoinCall *call)
 {
-	PeerConnection *leader = connect_to_leader(call->via);
-	int			standbys;
+	PeerConnection *leader = connect_to_leader(call->via, ask_members_ahead, call);
+	int			standbys = atoi(peer_query(leader, standbys_query, 0, NULL)->rows[0][0]);
 
 	/* Again, because another node may have joined at the same time. */
-	join_check_links_ahead(leader, call->node_name, call->conninfo);
-	standbys = atoi(peer_query(leader, standbys_query, 0, NULL)->rows[0][0]);
 	(void) join_check_links(leader, call->node_name, call->conninfo, LINKS_WITH_PASSWORDS, call->checked_links);
 	peer_close(leader);
 	if (call->as_voter)

@@ -32,6 +32,9 @@
 #define TIMEOUT_MS 1000
 #define CACHE_MS 1000
 
+/* The other members keep their tables locked while a trial waits for one that is frozen. */
+#define TRIAL_ANSWER_MS 3000
+
 typedef struct HeldPeer
 {
 	uint32		node_id;		/* 0: free */
@@ -93,7 +96,10 @@ receive_answer(PeerCall *call, bool is_trial)
 
 	PG_TRY();
 	{
-		call->answer = call->peer != NULL ? peer_receive_patiently(call->peer) : NULL;
+		if (call->peer == NULL)
+			call->answer = NULL;
+		else
+			call->answer = is_trial ? peer_receive_within(call->peer, TRIAL_ANSWER_MS) : peer_receive_patiently(call->peer);
 	}
 	PG_CATCH();
 	{

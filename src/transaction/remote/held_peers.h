@@ -34,7 +34,7 @@ extern void held_peers_open(const List *calls, bool dials_unknown);
  * Runs a query on all members that held_peers_open() has reached, at once and without a time limit.
  * There is no answer if the connection is lost, or if the member's database lacks a function: the
  * node is still creating or copying the database.  Nor is there one if a trial does not get a
- * lock; call held_peers_roll_back() then.  Other errors are raised.
+ * lock, or no answer within seconds; call held_peers_roll_back() then.  Other errors are raised.
  */
 extern void held_peers_ask(const List *calls, bool is_trial, const char *sql, int parameter_count,
 						   const char *const *parameters);

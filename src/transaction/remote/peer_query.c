@@ -545,14 +545,14 @@ copy_result(const PGresult *result)
 
 /* The next result without blocking; NULL when the query is over. */
 static PGresult *
-next_result(PeerConnection *peer, Deadline deadline)
+next_result(PeerConnection *peer, Deadline deadline, int timeout_ms)
 {
 	while (PQisBusy(peer->conn))
 	{
 		if (!wait_for_socket(peer, WL_SOCKET_READABLE | (PQflush(peer->conn) > 0 ? WL_SOCKET_WRITEABLE : 0), deadline))
 			ereport(ERROR,
 					(errcode(ERRCODE_CONNECTION_FAILURE),
-					 errmsg("%s did not answer within %d seconds", peer->target, peer->query_timeout_ms / 1000)));
+					 errmsg("%s did not answer within %d seconds", peer->target, timeout_ms / 1000)));
 		if (!PQconsumeInput(peer->conn))
 			raise_lost_connection(peer);
 	}
@@ -567,14 +567,14 @@ is_failure(const PGresult *result)
 
 /* Reads up to the query's synchronization point. */
 static void
-read_answer(PeerConnection *peer, SentQuery *query)
+read_answer(PeerConnection *peer, SentQuery *query, int timeout_ms)
 {
-	Deadline	deadline = deadline_in_ms(peer->query_timeout_ms);
+	Deadline	deadline = deadline_in_ms(timeout_ms);
 	int			nulls = 0;
 
 	while (!query->is_answered)
 	{
-		PGresult   *result = peer->has_failed ? NULL : next_result(peer, deadline);
+		PGresult   *result = peer->has_failed ? NULL : next_result(peer, deadline, timeout_ms);
 		const char *severity = PQresultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED);
 
 		/* One NULL ends a statement's results.  A second means that libpq expects nothing more. */
@@ -600,7 +600,7 @@ read_answer(PeerConnection *peer, SentQuery *query)
 
 /* Waits for that answer and removes it.  The failure of an earlier command takes its place. */
 static PeerResult *
-take_answer(PeerConnection *peer, SentQuery *wanted)
+take_answer(PeerConnection *peer, SentQuery *wanted, int timeout_ms)
 {
 	PGresult   *result = NULL;
 	PeerResult *answer;
@@ -608,7 +608,7 @@ take_answer(PeerConnection *peer, SentQuery *wanted)
 
 	foreach(cell, peer->sent)
 	{
-		read_answer(peer, lfirst(cell));
+		read_answer(peer, lfirst(cell), timeout_ms);
 		if (lfirst(cell) == wanted)
 			break;
 	}
@@ -638,9 +638,15 @@ take_answer(PeerConnection *peer, SentQuery *wanted)
 }
 
 PeerResult *
+peer_receive_within(PeerConnection *peer, int timeout_ms)
+{
+	return take_answer(peer, llast(peer->sent), timeout_ms);
+}
+
+PeerResult *
 peer_receive(PeerConnection *peer)
 {
-	return take_answer(peer, llast(peer->sent));
+	return peer_receive_within(peer, peer->query_timeout_ms);
 }
 
 /* A text that identifies a query with its parameters.  These come first, because they differ most. */
@@ -701,8 +707,8 @@ peer_query(PeerConnection *peer, const char *sql, int parameter_count, const cha
 
 	foreach(cell, peer->sent)
 		if (((SentQuery *) lfirst(cell))->key != NULL && strcmp(((SentQuery *) lfirst(cell))->key, key) == 0)
-			return take_answer(peer, lfirst(cell));
-	return take_answer(peer, send_query(peer, sql, parameter_count, parameters));
+			return take_answer(peer, lfirst(cell), peer->query_timeout_ms);
+	return take_answer(peer, send_query(peer, sql, parameter_count, parameters), peer->query_timeout_ms);
 }
 
 /* A server that is cut off in silence leaves the connection open. */
@@ -744,14 +750,8 @@ peer_keep(PeerConnection *peer, const char *conninfo)
 PeerResult *
 peer_receive_patiently(PeerConnection *peer)
 {
-	int			query_timeout_ms = peer->query_timeout_ms;
-	PeerResult *answer;
-
 	watch_link(peer);
-	peer->query_timeout_ms = INT_MAX;
-	answer = peer_receive(peer);
-	peer->query_timeout_ms = query_timeout_ms;
-	return answer;
+	return peer_receive_within(peer, INT_MAX);
 }
 
 PeerResult *
@@ -769,10 +769,10 @@ peer_copy_begin(PeerConnection *peer, const char *sql)
 
 	/* COPY does not work in a pipeline. */
 	if (peer->sent != NIL)
-		(void) take_answer(peer, llast(peer->sent));
+		(void) peer_receive(peer);
 	if (!PQsendQuery(peer->conn, sql))
 		raise_lost_connection(peer);
-	result = next_result(peer, deadline);
+	result = next_result(peer, deadline, PEER_QUERY_TIMEOUT_MS);
 	if (result == NULL)
 		raise_lost_connection(peer);
 	if (PQresultStatus(result) == PGRES_COPY_OUT)
@@ -794,7 +794,7 @@ finish_copy(PeerConnection *peer, Deadline deadline)
 {
 	PGresult   *result;
 
-	while ((result = next_result(peer, deadline)) != NULL)
+	while ((result = next_result(peer, deadline, PEER_QUERY_TIMEOUT_MS)) != NULL)
 	{
 		if (is_failure(result))
 			raise_remote_error(peer, result);

@@ -77,6 +77,7 @@ extern PeerResult *peer_query_patiently(PeerConnection *peer, const char *sql, i
 /* These two in steps, for several servers at once.  A lost connection is reported by the second step. */
 extern void peer_send(PeerConnection *peer, const char *sql, int parameter_count, const char *const *parameters);
 extern PeerResult *peer_receive(PeerConnection *peer);
+extern PeerResult *peer_receive_within(PeerConnection *peer, int timeout_ms);
 extern PeerResult *peer_receive_patiently(PeerConnection *peer);
 
 /* Sends a statement without waiting.  If it fails, the next query raises that error. */

@@ -68,4 +68,13 @@ my @requests = lock_requests(
 	});
 is(join(' ', map { scalar(uniq(@$_)) } @requests), '1 1', 'without a second login');
 
+# The connections of the first statement are still open when the member freezes.
+$migration->run('ALTER TABLE plan ADD c int');
+my ($frozen) = grep { $_ != $n2 && $_ != $cluster->leader } $n1, $n3;
+$frozen->sigstop;
+$migration->send('ALTER TABLE plan ADD d int');
+my $outcome = eval { $migration->outcome };
+$frozen->sigcont;
+is($outcome, '00000', 'a migration does not keep its locks while it waits for a frozen member') or diag($migration->error);
+
 done_testing();
