@@ -7,13 +7,13 @@
 #include "postgres.h"
 
 #include "access/parallel.h"
+#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
-#include "utils/guc.h"
 #include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
@@ -113,11 +113,20 @@ statement_wait_was_cut_short(void)
 	return was_cut_short;
 }
 
+/*
+ * DEFERRABLE asks to wait rather than get 40001.  A backup begins like local work, and nobody retries
+ * it.  pg_dump may have any application_name, but it always has these two settings.
+ */
+pg_attribute_hot static bool
+prefers_waiting(void)
+{
+	return XactDeferrable || (XactReadOnly && !synchronize_seqscans);
+}
+
 pg_attribute_hot static bool
 obtain_index(ReadExtent extent, bool is_local, uint64 *index)
 {
-	/* DEFERRABLE asks to wait rather than get 40001.  A backup begins like local work, and nobody retries it. */
-	if (!is_local || XactDeferrable || !barrier_is_deferred() || strcmp(application_name, "pg_dump") == 0)
+	if (!is_local || prefers_waiting() || !barrier_is_deferred())
 	{
 		found_no_quorum = !read_wait_for_quorum(extent, index);
 		return !found_no_quorum;

@@ -183,7 +183,8 @@ my $started = "$repeatable; SELECT FROM own";
 my @current = (
 	"$repeatable; $one", "$repeatable; DECLARE c CURSOR FOR TABLE shown; FETCH c", "$repeatable; COPY (TABLE shown) TO STDOUT",
 	"PREPARE q AS TABLE shown; $repeatable; EXECUTE q", "$repeatable DEFERRABLE; SELECT FROM own; $one",
-	"SET application_name = pg_dump; $started; $one", 'SELECT perhaps(true) FROM own WHERE id = 1 AND first_own() = 1',
+	"SET synchronize_seqscans = off; $repeatable READ ONLY; SELECT FROM own; $one",    # as pg_dump
+	'SELECT perhaps(true) FROM own WHERE id = 1 AND first_own() = 1',
 	'INSERT INTO child VALUES (100 + WRITTEN * first_own()) RETURNING id - 100',
 	"$repeatable; INSERT INTO freed VALUES (1) RETURNING WRITTEN", "$started; INSERT INTO freed VALUES (2) RETURNING WRITTEN",
 	"$started; SELECT WRITTEN WHERE takes(3)", 'SELECT WRITTEN WHERE first_own() = 1 AND takes(4)');
