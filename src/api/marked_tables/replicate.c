@@ -343,7 +343,7 @@ prepare_tables(const List *relation_ids, uint32 own_node_id, Marking *marking)
 	logins = log_in(NIL, for_our_table);	/* before writers are blocked */
 	foreach(cell, relation_ids)
 	{
-		Relation	relation = open_table(lfirst_oid(cell), ShareRowExclusiveLock);
+		Relation	relation = open_table(lfirst_oid(cell), marking->resumes ? ExclusiveLock : ShareRowExclusiveLock);
 		NewTable   *table = palloc0(sizeof(NewTable));
 
 		table_needs_hold(table_needs(lfirst_oid(cell)));

@@ -4,8 +4,8 @@
  *
  * Process: client backend.  Both are changes of the caller's transaction, so an interruption leaves nothing.
  *
- * Locks: none that blocks a reader (rule 6).  A suspension takes EXCLUSIVE on the tables on all nodes, and a
- * resumption those of a marking.
+ * Locks: EXCLUSIVE on the tables, on all nodes.  It blocks no reader (rule 6), but waits for row locks: those
+ * on a suspended table are not certified, so none may outlast the resumption.
  */
 #include "postgres.h"
 
@@ -20,6 +20,7 @@
 #include "base/catalog/extension_version.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
+#include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_name.h"
@@ -35,6 +36,7 @@
 #include "transaction/capture/checks/catalog_rows.h"
 #include "transaction/commit/confirm.h"
 #include "transaction/reads/read_barrier.h"
+#include "transaction/remote/held_peers.h"
 #include "transaction/remote/node_check.h"
 #include "transaction/sessions/may_write.h"
 #include "transaction/sessions/refusal.h"
@@ -105,6 +107,37 @@ have_confirmed(void)
 	confirm_await_blocked();
 }
 
+static List *
+table_locks(const List *relids, LOCKMODE mode)
+{
+	List	   *locks = NIL;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		TableLock  *lock = palloc(sizeof(TableLock));
+
+		*lock = (TableLock) {lfirst_oid(cell), mode};
+		locks = lappend(locks, lock);
+	}
+	return locks;
+}
+
+/* A member of release 1.5 takes ACCESS EXCLUSIVE for both calls, which would abort its backup. */
+static void
+await_readers_of_previous_release(const List *relids)
+{
+	bool		had_peers = held_peers_exist();
+
+	if (log_format_in_force() >= LOG_FORMAT_SHARED_RULES)
+		return;
+	cluster_locks_await_holders(table_locks(relids, AccessExclusiveLock), false);
+
+	/* A node that is copying the tables ends the session that has waited there, so new ones are needed. */
+	if (!had_peers)
+		held_peers_release();
+}
+
 /* ---- suspending ---- */
 
 static void
@@ -136,24 +169,6 @@ check_suspension(const List *relids)
 					 errdetail("Table %s references table %s.", qualified_name_of(from), qualified_name_of(to)),
 					 errhint("Name both tables.")));
 	}
-}
-
-static void
-lock_on_all_nodes(const List *relids)
-{
-	List	   *locks = NIL;
-	ListCell   *cell;
-
-	foreach(cell, relids)
-	{
-		TableLock  *lock = palloc(sizeof(TableLock));
-
-		*lock = (TableLock) {lfirst_oid(cell), ExclusiveLock};
-		locks = lappend(locks, lock);
-	}
-	cluster_locks_take(locks);
-	foreach(cell, relids)
-		LockRelationOid(lfirst_oid(cell), ExclusiveLock);
 }
 
 static void
@@ -189,7 +204,10 @@ quorum_suspend_tables(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 	check_suspension(relids);
-	lock_on_all_nodes(relids);
+	await_readers_of_previous_release(relids);
+	cluster_locks_take(table_locks(relids, ExclusiveLock));
+	foreach(cell, relids)
+		LockRelationOid(lfirst_oid(cell), ExclusiveLock);
 
 	/* The schema change lock of all nodes now keeps other suspensions and migrations out. */
 	if (!equal(relids, tables_to_suspend(named)))
@@ -319,6 +337,7 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 	catalog_bracket_open(&bracket);
 	suspended_tables_follow_catalog();	/* release 1.5 may have seen the upgrade */
 	catalog_bracket_close(&bracket);
+	await_readers_of_previous_release(suspended_tables_list(REFERENCED_ALL));
 	marking.origin_is_upgraded = suspended_tables_upgrade() == UPGRADE_HAS_BEGUN;
 
 	/* An older local table has each server's own rows, and `overwrite` was not meant for those. */

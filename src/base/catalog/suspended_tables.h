@@ -76,7 +76,7 @@ extern void suspended_table_before_write(Oid relid);
 /* Rule 5: call before an upgrade may change the table's keys.  Only the first call reads the table. */
 extern void suspended_table_note_keys(Oid relid);
 
-/* Has it only the rows that it had when it was suspended?  Columns may have been added. */
+/* Has it only the rows that it had when it was suspended? */
 extern bool suspended_table_is_unwritten(Oid relid);
 
 /* An SQL condition: did the row with this alias exist at the suspension?  "false" for other tables. */

@@ -17,6 +17,7 @@
 #include "base/catalog/suspended_tables.h"
 #include "base/node/config.h"
 #include "base/util/compat.h"
+#include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "schema/marked_tables/freeze.h"
 #include "transaction/capture/capture.h"
@@ -24,16 +25,19 @@
 
 static bool has_run_ddl = false;	/* this transaction */
 
-/* Other commands may change the primary key, or switch off the trigger that notes the keys. */
-static bool
-only_adds_columns(const AlterTableStmt *statement)
+/* The tables that a statement may give other keys or values without firing their trigger. */
+static List *
+tables_changed_silently(Node *statement)
 {
-	ListCell   *cell;
+	Oid			relid;
 
-	foreach(cell, statement->cmds)
-		if (lfirst_node(AlterTableCmd, cell)->subtype != AT_AddColumn)
-			return false;
-	return true;
+	/* The rows of a subscription fire no statement trigger, and nothing would show that it has existed. */
+	if ((IsA(statement, DropSubscriptionStmt) || IsA(statement, AlterSubscriptionStmt)) && any_relation_is_suspended())
+		return internal_query_oids("SELECT srrelid FROM pg_subscription_rel");
+	if (!IsA(statement, AlterTableStmt) || quorum_ddl != DDL_LOCAL)
+		return NIL;
+	relid = RangeVarGetRelid(((AlterTableStmt *) statement)->relation, NoLock, true);
+	return relation_is_suspended(relid) && owns_table(GetUserId(), relid) ? list_make1_oid(relid) : NIL;
 }
 
 void
@@ -42,16 +46,11 @@ freeze_utility(UtilityCall *call)
 	Node	   *statement = call->statement->utilityStmt;
 	bool		is_ddl = MyBackendType == B_BACKEND && IsTransactionState() && !sql_is_running() &&
 		GetCommandLogLevel(statement) == LOGSTMT_DDL;
+	ListCell   *cell;
 
 	/* Rule 5.  The statement has not locked the table yet, so readers go on meanwhile. */
-	if (is_ddl && quorum_ddl == DDL_LOCAL && !XactReadOnly && IsA(statement, AlterTableStmt) &&
-		!only_adds_columns((AlterTableStmt *) statement))
-	{
-		Oid			relid = RangeVarGetRelid(((AlterTableStmt *) statement)->relation, NoLock, true);
-
-		if (relation_is_suspended(relid) && owns_table(GetUserId(), relid))
-			suspended_table_note_keys(relid);
-	}
+	foreach(cell, is_ddl && !XactReadOnly ? tables_changed_silently(statement) : NIL)
+		suspended_table_note_keys(lfirst_oid(cell));
 	utility_goes_on(call);
 	has_run_ddl |= is_ddl;
 	transaction_is_upgrade |= is_ddl && quorum_ddl == DDL_LOCAL;

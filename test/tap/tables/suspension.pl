@@ -95,6 +95,13 @@ sub upgrade_reads_behind
 }
 
 is(upgrade_reads_behind(), '', "an upgrade's session does not wait for the log");
+foreach my $node ($n1, $n3)
+{
+	my $locker = WaitingSession->new($node);
+	$locker->run('BEGIN; SELECT FROM tag FOR UPDATE');
+	is($n1->sqlstate("SET lock_timeout = 500; $resume"), '55P03', 'a resumption waits for row locks on ' . $node->name);
+	$locker->run('COMMIT');
+}
 $n1->sql("BEGIN; $resume; ROLLBACK");
 is(upgrade_reads_behind(), '57014', 'until its node has accepted a resumption, which writes may have followed');
 reads_go_on_during($resume);

@@ -156,6 +156,17 @@ $n3->sql('DROP TABLE letter');
 $n1->sql('TRUNCATE account; DROP TABLE account CASCADE');
 $cluster->wait_applied;
 
+# ---- but the values of a new column are the node's own
+my $generate = 'ALTER TABLE plan ADD code uuid DEFAULT gen_random_uuid()';
+lose_n3();
+upgrade_without_n3($generate, $overwrite);
+$n3->start;
+n3_waits('a node has missed a column');
+my $code = $n3->sql("$local $generate; SELECT code FROM plan");
+$n3->sql($resume, timeout => 120);
+$aside = $n3->sql(q{SELECT attrelid::regclass FROM pg_attribute WHERE attname = 'code' AND attrelid::regclass::text ^@ 'set_aside'});
+is($n3->sql("SELECT code FROM $aside"), $code, 'the values that it has generated are set aside');
+
 # ---- shared migrations have followed the resumption
 $n3->sql('CREATE VIEW tariff AS SELECT price FROM plan');
 lose_n3();

@@ -7,6 +7,7 @@ use lib "$FindBin::Bin/../../lib";
 use OlderBuild;
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $released = OlderBuild->released('1.5');
 my $cluster = QuorumCluster->new(nodes => 3, setup => 'tables', form => 0, extension => $released->extension);
@@ -47,6 +48,10 @@ $n3->sql($resume, timeout => 120);
 $cluster->all_show('SELECT cents FROM plan', 600, 'a late node takes the present rows');
 
 # ---- the release applies a suspension without a checksum
+my $backup = WaitingSession->new($n2);
+$backup->run('BEGIN; TABLE plan');
+is($n1->sqlstate('SET lock_timeout = 3000; SELECT quorum.suspend_tables()'), '55P03', 'a suspension waits for a backup there');
+$backup->run('TABLE plan; COMMIT');
 $n1->sql(q{SELECT quorum.suspend_tables('{plan}')});
 $cluster->wait_applied;
 is($_->sqlstate('DELETE FROM plan'), '25006', 'a new suspension holds on ' . $_->name) foreach $cluster->nodes;
