@@ -47,6 +47,7 @@
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/attempt.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat_query.h"
 #include "transaction/reads/plan_calls.h"
@@ -349,10 +350,31 @@ plan_is_local(const PlannedStmt *plan)
 	return !plan_names_replicated_table(plan) && !plan_calls(plan, CALL_SERVICE);
 }
 
-bool
-utility_is_local(const UtilityCall *call)
+/* EXPLAIN and CREATE TABLE AS may wrap an EXECUTE, and each other. */
+static const ExecuteStmt *
+wrapped_execute(const Node *statement)
 {
-	Node	   *statement = call->statement->utilityStmt;
+	if (statement == NULL || IsA(statement, ExecuteStmt))
+		return (const ExecuteStmt *) statement;
+	if (IsA(statement, ExplainStmt))
+		return wrapped_execute(((const ExplainStmt *) statement)->query);
+	if (IsA(statement, CreateTableAsStmt))
+		return wrapped_execute(((const CreateTableAsStmt *) statement)->query);
+	return IsA(statement, Query) ? wrapped_execute(((const Query *) statement)->utilityStmt) : NULL;
+}
+
+typedef struct UtilityScope
+{
+	const UtilityCall *call;
+	bool		is_local;
+} UtilityScope;
+
+static void
+find_utility_scope(void *argument)
+{
+	UtilityScope *scope = argument;
+	Node	   *statement = scope->call->statement->utilityStmt;
+	const ExecuteStmt *execute = wrapped_execute(statement);
 	Query	   *query = UtilityContainsQuery(statement);
 	PlannedStmt plan = {.type = T_PlannedStmt};
 	bool		has_policies;
@@ -361,14 +383,27 @@ utility_is_local(const UtilityCall *call)
 	{
 		RawStmt		source = {.type = T_RawStmt, .stmt = copyObject(((CopyStmt *) statement)->query)};
 
-		query = parse_analyze_fixedparams(&source, call->query, NULL, 0, NULL);
+		query = parse_analyze_fixedparams(&source, scope->call->query, NULL, 0, NULL);
 	}
-	if (IsA(statement, ExecuteStmt))
-		plan.relationOids = list_copy(FetchPreparedStatement(((ExecuteStmt *) statement)->name, true)->plansource->relationOids);
+	if (execute != NULL)
+		plan.relationOids = list_copy(FetchPreparedStatement(execute->name, true)->plansource->relationOids);
 	else if (query != NULL)
 		extract_query_dependencies((Node *) QueryRewrite(copyObject(query)), &plan.relationOids, &plan.invalItems,
 								   &has_policies);
-	return plan_is_local(&plan) && !utility_needs_read_barrier(statement);
+	scope->is_local = plan_is_local(&plan) && !utility_needs_read_barrier(statement);
+}
+
+bool
+utility_is_local(const UtilityCall *call)
+{
+	UtilityScope scope = {call, false};
+
+	/* The rollback releases the locks of the analysis.  They could block the entries that the caller waits for. */
+	ErrorData  *error = attempt_try(find_utility_scope, &scope, false);
+
+	if (error != NULL)
+		ReThrowError(error);
+	return scope.is_local;
 }
 
 static bool

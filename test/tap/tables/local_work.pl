@@ -183,6 +183,7 @@ my $started = "$repeatable; SELECT FROM own";
 my @current = (
 	"$repeatable; $one", "$repeatable; DECLARE c CURSOR FOR TABLE shown; FETCH c", "$repeatable; COPY (TABLE shown) TO STDOUT",
 	"PREPARE q AS TABLE shown; $repeatable; EXECUTE q", "$repeatable DEFERRABLE; SELECT FROM own; $one",
+	"PREPARE q AS TABLE shown; $repeatable; CREATE TEMP TABLE executed AS EXECUTE q; TABLE executed",
 	"SET synchronize_seqscans = off; $repeatable READ ONLY; SELECT FROM own; $one",    # as pg_dump
 	'SELECT perhaps(true) FROM own WHERE id = 1 AND first_own() = 1',
 	'INSERT INTO child VALUES (100 + WRITTEN * first_own()) RETURNING id - 100',
@@ -210,6 +211,8 @@ my $waiting = q{SELECT count(DISTINCT coalesce(leader_pid, pid)) FROM pg_stat_ac
 	WHERE backend_type IN ('client backend', 'parallel worker') AND wait_event_type = 'Extension' AND application_name !~ 'quorum'
 	AND query_start < now() - interval '1.5 s'};
 QuorumCluster::wait_until('all to wait', sub { $node->sql($waiting) >= grep { !$_->is_done } values %sessions });
+is($node->sql(q{SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE relation = 'shown'::regclass AND query ^@ 'COPY (TABLE shown)'}), 0, 'a COPY that waits for apply has no lock');
 resume();
 $_->outcome foreach values %sessions;
 is((split /\n/, $sessions{$_}->output)[-2], $written, "waits: $_") or diag($sessions{$_}->error) foreach @current;
