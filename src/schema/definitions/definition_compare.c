@@ -136,20 +136,24 @@ definition_difference_text(const DefinitionDifference *difference, const char *w
 					shown(line->value), where, shown(difference->other_value), other_where);
 }
 
+static const char lines_query[] = "SELECT object, property, value, kind, is_optional"
+	" FROM quorum.definition_lines($1, $2, $3) AS line WHERE line IS NOT NULL";
+
+void
+definitions_ask_all_ahead(PeerConnection *peer)
+{
+	peer_send_ahead(peer, lines_query, 3, (const char *[]) {"", "", "0"});
+}
+
 NodeDefinitions *
 definitions_ask(PeerConnection *peer, const char *schema_name, const char *relation_name,
 				uint64 after_index)
 {
-	static const char version_query[] = "SELECT current_setting('server_version_num')::int / 10000";
 	const char *parameters[3] = {schema_name, relation_name, psprintf(UINT64_FORMAT, after_index)};
 	NodeDefinitions *node = palloc0(sizeof(NodeDefinitions));
-	PeerResult *answer;
+	PeerResult *answer = peer_query(peer, lines_query, lengthof(parameters), parameters);
 
-	peer_send_ahead(peer, version_query, 0, NULL);
-	answer = peer_query(peer, "SELECT object, property, value, kind, is_optional"
-						" FROM quorum.definition_lines($1, $2, $3) AS line WHERE line IS NOT NULL",
-						lengthof(parameters), parameters);
-	node->major_version = atoi(peer_query(peer, version_query, 0, NULL)->rows[0][0]);
+	node->major_version = peer_major_version(peer);
 	for (int i = 0; i < answer->row_count; i++)
 	{
 		char	  **row = answer->rows[i];

@@ -44,4 +44,7 @@ extern char *definition_difference_text(const DefinitionDifference *difference, 
 extern NodeDefinitions *definitions_ask(PeerConnection *peer, const char *schema_name,
 										const char *relation_name, uint64 after_index);
 
+/* Sends the query of definitions_ask(peer, "", "", 0). */
+extern void definitions_ask_all_ahead(PeerConnection *peer);
+
 #endif							/* QUORUM_DEFINITION_COMPARE_H */

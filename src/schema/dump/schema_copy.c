@@ -36,6 +36,9 @@
 
 /* ---- asking the donor ---- */
 
+static const char scripts_query[] = "SELECT schema_name, script FROM quorum.schema_scripts()";
+static const char roles_query[] = "SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper";
+
 static bool
 donor_is_complete(PeerConnection *peer)
 {
@@ -43,20 +46,21 @@ donor_is_complete(PeerConnection *peer)
 					  " AND label = '" COMPLETE_LABEL "'", 0, NULL)->row_count > 0;
 }
 
+void
+schema_copy_ask_ahead(PeerConnection *peer)
+{
+	peer_send_ahead(peer, scripts_query, 0, NULL);
+	peer_send_ahead(peer, roles_query, 0, NULL);
+}
+
 List *
 schema_copy_ask(PeerConnection *peer)
 {
-	static const char scripts_query[] = "SELECT schema_name, script FROM quorum.schema_scripts()";
-	static const char roles_query[] = "SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper";
-	PeerResult *found;
-	PeerResult *roles;
+	PeerResult *found = peer_query(peer, scripts_query, 0, NULL);
+	PeerResult *roles = peer_query(peer, roles_query, 0, NULL);
 	List	   *ordinary_roles = NIL;
 	List	   *schemas = NIL;
 
-	peer_send_ahead(peer, scripts_query, 0, NULL);
-	peer_send_ahead(peer, roles_query, 0, NULL);
-	found = peer_query(peer, scripts_query, 0, NULL);
-	roles = peer_query(peer, roles_query, 0, NULL);
 	for (int i = 0; i < roles->row_count; i++)
 		ordinary_roles = lappend(ordinary_roles, roles->rows[i][0]);
 	for (int i = 0; i < found->row_count; i++)

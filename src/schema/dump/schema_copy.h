@@ -17,6 +17,7 @@
 
 /* Must be the first query of the donor's transaction. Returns SchemaRecords (ddl_record.h) without tables. */
 extern List *schema_copy_ask(PeerConnection *peer);
+extern void schema_copy_ask_ahead(PeerConnection *peer);
 
 /*
  * Makes this node's schemas equal to the donor's. One that is equal already keeps its tables; the

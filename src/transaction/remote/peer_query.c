@@ -180,6 +180,12 @@ peer_user(PeerConnection *peer)
 	return PQuser(peer->conn);
 }
 
+int
+peer_major_version(PeerConnection *peer)
+{
+	return PQserverVersion(peer->conn) / 10000;
+}
+
 char *
 peer_password(PeerConnection *peer)
 {

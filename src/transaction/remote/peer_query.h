@@ -111,6 +111,8 @@ extern bool peer_is_in_transaction(PeerConnection *peer);
 /* The role that the connection was made as. */
 extern const char *peer_user(PeerConnection *peer);
 
+extern int	peer_major_version(PeerConnection *peer);
+
 /* The password that it logged in with, palloc'd; NULL if the server asked for none. */
 extern char *peer_password(PeerConnection *peer);
 
