@@ -225,13 +225,15 @@ sub delete_user
 	return $cluster->accept_shared($caller);
 }
 
-# After an overwrite, the operator drops the old rows of the marked tables, which a server has set aside.
+# After an overwrite or a recovery, the operator drops the old rows of the marked tables, which a server has set aside.
 sub _drop_saved_rows
 {
-	my ($cluster, $machine) = @_;
+	my ($cluster, $machine, $kept_table) = @_;
+	$kept_table //= '';
 	$cluster->execute($machine, 'SELECT count(*) FROM account');    # waits for the overwrite
 	return $cluster->execute($machine, $cluster->execute($machine,
-		q{SELECT string_agg(format('DROP SCHEMA %I CASCADE;', nspname), ' ') FROM pg_namespace WHERE nspname ^@ 'set_aside_'}));
+		qq{SELECT string_agg(format('DROP SCHEMA %I CASCADE;', nspname), ' ') FROM pg_namespace n WHERE starts_with(nspname, 'set_aside_')
+			AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = '$kept_table')}));
 }
 
 # ---- an application's own upgrade
@@ -648,6 +650,7 @@ sub recover
 	foreach my $each (@lost)
 	{
 		_try_as_replica($cluster, $each, qw(recover --accept-data-loss --rebuild)) or _rejoin($cluster, $each, $change);
+		_drop_saved_rows($cluster, $each, 'voucher');    # that one is the server's own; see MarkedChange.pm
 	}
 	return;
 }
