@@ -48,7 +48,7 @@
 
 #define SHOWN_KEYS 20
 
-/* The hashes of one row: of the referenced key, of the whole row, and of each of `columns`. */
+/* The hashes of one row: of the referenced key, of the whole row, and of each of `columns` or `identities`. */
 enum
 {
 	OF_KEY, OF_ROW, OF_COLUMNS
@@ -88,7 +88,7 @@ static LocalTransactionId remembered_in = InvalidLocalTransactionId;
 static Size
 width_of(const References *references)
 {
-	return OF_COLUMNS + list_length(references->columns);
+	return OF_COLUMNS + list_length(references->columns) + list_length(references->identities);
 }
 
 static void
@@ -239,6 +239,8 @@ hash_old_rows(References *references, Relation table, const ForeignKey *key)
 		for (int i = 0; i < list_length(references->columns); i++)
 			hashes[OF_COLUMNS + i] = sql_text(&tids, row, 1)[0] == 't' ? SAME_ROW :
 				hash_column(slot, list_nth_int(references->columns, i));
+		for (int i = 0; i < list_length(references->identities); i++)
+			hashes[OF_COLUMNS + i] = hash_key(slot, list_nth(references->identities, i));
 		MemoryContextSwitchTo(old_context);
 		MemoryContextReset(scratch);
 	}
@@ -301,12 +303,14 @@ find_references(Oid relid, const List *ignored, int flags)
 		LockRelationOid(key->referencing, AccessShareLock);
 		references = palloc(sizeof(References));
 		*references = (References) {relid, key->referencing, qualified_name_of(key->referencing), key->name,
-			.columns = columns_of(table, !with_all_columns && !is_older), .unique = columns_of(table, true),
+			.unique = columns_of(table, true),
 		.strictness = is_strict ? ANY_CHANGE : ONLY_UNIQUE_KEYS, .has_all_columns = with_all_columns};
 		for (int i = 0; i < key->count; i++)
 			references->key = lappend_int(references->key, key->to[i]);
 		if (is_older)
 			references->identities = identities_of(table, references->key);
+		else
+			references->columns = columns_of(table, !with_all_columns);
 		hash_old_rows(references, table, key);
 
 		/* An orphan references no row now, and must not get one. */
@@ -416,32 +420,26 @@ compare_with_table(References *old, ReferenceChanges *changes)
 
 /* ---- the new rows of an older copy ---- */
 
-/* A row that has lost columns is still recognized by the others, if there is one besides the key. */
 static bool
 is_same_row(const References *old, TupleTableSlot *slot)
 {
 	const uint64 *hashes = old_hashes_of(old, slot);
-	List	   *equal = NIL;
-	List	   *dropped = NIL;
-	ListCell   *cell;
 
-	if (hashes == NULL)
-		return false;
-	foreach(cell, old->columns)
-		if (TupleDescAttr(slot->tts_tupleDescriptor, lfirst_int(cell) - 1)->attisdropped)
-			dropped = lappend_int(dropped, lfirst_int(cell));
-		else if (hash_column(slot, lfirst_int(cell)) == hashes[OF_COLUMNS + foreach_current_index(cell)])
-			equal = lappend_int(equal, lfirst_int(cell));
-	foreach(cell, old->identities)
-		if (list_difference_int(lfirst(cell), equal) == NIL)
+	for (int i = 0; hashes != NULL && i < list_length(old->identities); i++)
+		if (hashes[OF_COLUMNS + i] == hash_key(slot, list_nth(old->identities, i)))
 			return true;
-	return list_length(equal) > list_length(old->key) &&
-		list_length(equal) + list_length(dropped) == list_length(old->columns);
+	return false;
 }
+
+typedef struct ReusedKeys
+{
+	const ForeignKey *first;	/* NULL if no foreign key has any */
+	StringInfoData sentences;	/* one for each foreign key */
+} ReusedKeys;
 
 /* Looks at the rows that are referenced now, so it also finds the new owner of an orphan. */
 static void
-refuse_reused_keys(References *old, const ForeignKey *key)
+find_reused_keys(References *old, const ForeignKey *key, ReusedKeys *reused)
 {
 	Relation	table = table_open(old->relid, NoLock);
 	TupleTableSlot *slot = table_slot_create(table, NULL);
@@ -477,19 +475,31 @@ refuse_reused_keys(References *old, const ForeignKey *key)
 	ExecDropSingleTupleTableSlot(slot);
 	MemoryContextDelete(scratch);
 	table_close(table, NoLock);
-	if (count > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errname(ERRNAME_KEY_REUSED),
-				 errmsg("local table %s references rows of %s that may have been deleted and replaced",
-						qualified_name_of(key->referencing), qualified_name_of(key->referenced)),
-				 errdetail_log("Values of foreign key \"%s\" whose rows have changed: " UINT64_FORMAT ", among them %s.",
-							   NameStr(key->name), count, shown.data),
-				 errhint("The server log names the keys. Delete the local rows whose owners are gone, and then "
-						 "call quorum.resync(keep_references => true).")));
+	if (count == 0)
+		return;
+	appendStringInfo(&reused->sentences,
+					 "%sValues of foreign key \"%s\" whose rows have changed: " UINT64_FORMAT ", among them %s.",
+					 reused->first != NULL ? "\n" : "", NameStr(key->name), count, shown.data);
+	if (reused->first == NULL)
+		reused->first = key;
+}
+
+/* keep_references accepts all findings at once, so one error must show them all. */
+static void
+refuse_reused_keys(const ReusedKeys *reused, const char *reassigned)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FOREIGN_KEY_VIOLATION), errname(ERRNAME_KEY_REUSED),
+			 errmsg("local table %s references rows of %s that may have been deleted and replaced",
+					qualified_name_of(reused->first->referencing), qualified_name_of(reused->first->referenced)),
+			 errdetail_log("%s%s%s", reused->sentences.data, reassigned != NULL ? "\n" : "",
+						   reassigned != NULL ? reassigned : ""),
+			 errhint("The server log names the keys, also those of other tables. Delete the local rows whose owners "
+					 "are gone, and then call quorum.resync(keep_references => true).")));
 }
 
 static void
-compare_with_newer_table(References *old)
+compare_with_newer_table(References *old, ReusedKeys *reused)
 {
 	ListCell   *cell;
 
@@ -498,7 +508,7 @@ compare_with_newer_table(References *old)
 		const ForeignKey *key = lfirst(cell);
 
 		if (key->referencing == old->referencing && strcmp(NameStr(key->name), NameStr(old->key_name)) == 0)
-			refuse_reused_keys(old, key);
+			find_reused_keys(old, key, reused);
 	}
 }
 
@@ -614,9 +624,11 @@ char *
 referenced_rows_check(Oid relid, bool are_kept)
 {
 	ReferenceChanges changes = {0};
+	ReusedKeys	reused = {0};
 	NodeIdentity identity;
 	ListCell   *cell;
 
+	initStringInfo(&reused.sentences);
 	forget_earlier_transaction();
 	foreach(cell, remembered)
 	{
@@ -632,10 +644,12 @@ referenced_rows_check(Oid relid, bool are_kept)
 			if (old->identities == NIL)
 				compare_with_table(old, &changes);
 			else if (!are_kept)
-				compare_with_newer_table(old);
+				compare_with_newer_table(old, &reused);
 		}
 		remembered = foreach_delete_current(remembered, cell);
 	}
+	if (reused.first != NULL)
+		refuse_reused_keys(&reused, changes.reassigned);
 	if (changes.reassigned != NULL && !are_kept)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errname(ERRNAME_KEYS_REASSIGNED),
