@@ -215,7 +215,8 @@ def allow_prepared_transactions(cluster: Cluster, report: Report) -> None:
                     and report.step(f"reset {settings.PLAIN_STANDBYS} on {member['node_name']}")):
                 node.run(f"ALTER SYSTEM SET {settings.PLAIN_STANDBYS} = off")
                 report.warn(f"after its next restart, {member['node_name']} accepts transactions that write "
-                            "both replicated and local tables")
+                            "both replicated and local tables; a standby of it that has not joined must load "
+                            "pg_quorum before then, or its replay pauses")
 
 
 def _primary_position(cluster: Cluster, local: Connection) -> Optional[str]:

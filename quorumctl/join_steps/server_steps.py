@@ -104,7 +104,7 @@ class ServerSteps(Checks):
         if slot := self._mark().get("slot"):
             standby.drop_slot(self.cluster, slot, report)
         if is_standby:
-            standby.allow_prepared_transactions(self.cluster, report)
+            clusters.retry(lambda: standby.allow_prepared_transactions(self.cluster, report))
         if not self.arguments.logical:
             other_databases.make_read_only(server, self.login.database, self._undo, report)
             self._renew_identifier()
