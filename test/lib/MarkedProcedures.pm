@@ -604,6 +604,7 @@ sub promote_standby
 	$other->run_or_die(qw(pg_basebackup --no-sync --no-manifest --checkpoint=fast -R -D), $other->{data}, _login($machine));
 	$other->run_or_die(@start_other);
 	$cluster->work($machine);
+	$cluster->accept_shared($change->{caller});
 	Region::catch_up($other, $machine);
 	$machine->kill9;
 	Region::promote($other);
