@@ -44,6 +44,8 @@
 
 #define PLACE_POLL_MS 10
 
+#define KEY_HINT "The idempotency key is a replicated change. Reset quorum.token, or split the transaction."
+
 typedef enum Stage
 {
 	STAGE_NONE,					/* an ordinary transaction, so far */
@@ -56,6 +58,7 @@ typedef enum Stage
 static struct
 {
 	Stage		stage;
+	bool		is_for_key;
 	bool		changes_catalogs;
 	bool		wait_was_canceled;	/* that of the PREPARE, for a synchronous standby */
 	bool		is_marked;		/* for abort, during the PREPARE */
@@ -74,12 +77,14 @@ refuse(const char *reason)
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot commit replicated and local changes in this transaction"),
 			 errdetail("%s", reason),
-			 errhint("Split the transaction, so that one writes the replicated tables and another the local ones.")));
+			 errhint(own.is_for_key ? KEY_HINT :
+					 "Split the transaction, so that one writes the replicated tables and another the local ones.")));
 }
 
 void
-mixed_commit_check(void)
+mixed_commit_check(bool is_for_key)
 {
+	own.is_for_key = is_for_key;
 	two_phase_guard_check_room();
 
 	/* The second transaction writes these tables, and must not wait for the first. */
@@ -109,7 +114,7 @@ explain_message(void *argument)
 	{
 		errdetail("A transaction with both replicated and local changes is prepared, so that it commits "
 				  "atomically. This one was rolled back.");
-		errhint("Split the transaction, and do that in a transaction of its own.");
+		errhint(own.is_for_key ? KEY_HINT : "Split the transaction, and do that in a transaction of its own.");
 	}
 	else if (MyProc->syncRepState != SYNC_REP_NOT_WAITING &&
 			 (geterrcode() == ERRCODE_WARNING || geterrcode() == ERRCODE_ADMIN_SHUTDOWN))

@@ -14,8 +14,11 @@
 
 #include "log/entries/prepared_verdicts.h"
 
-/* At PRE_COMMIT.  Raises 0A000 if we cannot commit the transaction this way; the server may object too. */
-extern void mixed_commit_check(void);
+/*
+ * At PRE_COMMIT.  Raises 0A000 if we cannot commit the transaction this way; the server may object too.
+ * is_for_key: nothing but an idempotency key is replicated.
+ */
+extern void mixed_commit_check(bool is_for_key);
 
 /* Prepares the first transaction, whose entry has this ID, and starts the second. */
 extern void mixed_commit_prepare(PreparedId id);

@@ -37,6 +37,13 @@ sub upgrade
 	return;
 }
 
+# A transaction that cannot be prepared could lose its rows and still commit its idempotency key.
+sub keyed_twice
+{
+	my ($key) = @_;
+	return join(' ', map { $n2->sqlstate("BEGIN; SET LOCAL quorum.token = '$key'; INSERT INTO cart VALUES (NULL); COMMIT") || 'ok' } 1, 2);
+}
+
 my $ORPHANS = q{SELECT count(*) FROM quorum.problems WHERE problem = 'orphaned_rows'};
 
 # A lock keeps the notes pending.  The second is from a reload, for which no row must be deleted.
@@ -50,14 +57,17 @@ $n2->sql(q{COMMIT PREPARED 'hold'});
 $n1->sql('DELETE FROM users WHERE id = 3');
 ok($n2->poll_query_until('postgres', $ORPHANS, 1), 'the new library reports the orphans');
 is(carts(), '1 2 3 4 5', 'and acts neither on the notes nor on the entries of the release');
+is(keyed_twice('beside 1.5'), 'ok ok', 'beside the release, the idempotency key of local work is not recorded');
 
 upgrade($_) foreach $n1, $n3;
 $cluster->wait_for_newest_log_format;
 $n1->sql('DELETE FROM users WHERE id = 4');
 is(carts(), '1 2 3 5', 'with the new log format the keys act, also before the extension is updated');
 $n1->refuses("an orphan's key", 'INSERT INTO users VALUES (1)', '23503', qr/orphaned rows/);
+is(keyed_twice('old catalog'), 'ok ok', 'idempotency keys of local work wait for the update');
 
 $_->sql('ALTER EXTENSION pg_quorum UPDATE') foreach $cluster->nodes;
+is(keyed_twice('updated'), 'ok 23505', 'and count after it');
 $n2->refuses("an orphan's key after the update", 'INSERT INTO users VALUES (1)', '23503', qr/orphaned rows/);
 is(carts(), '1 2 3 5', 'the update deletes no row');
 $n2->sql('DELETE FROM cart WHERE owner <= 3');

@@ -76,9 +76,13 @@ like($standby->query('INSERT INTO api_key VALUES (3)')->{stderr}, qr/HINT: .*quo
 	my ($dump) = PostgreSQL::Test::Utils::run_command([ 'pg_dump', '-d', $standby->connstr('postgres') ]);
 	like($dump, qr/^2\tf$/m, 'it can be dumped');
 }
+my $KEYED = q{BEGIN; SET LOCAL quorum.token = 'visit'; INSERT INTO visit VALUES (NULL); COMMIT};
+$standby->refuses('local work with an idempotency key', $KEYED, '25006', qr/HINT: .*quorum\.token/);
 $_->finish foreach splice @exporters;
 $standby->sql('SELECT quorum.leave_cluster()');
 is($standby->sql("$READ; SELECT count(*) FROM quorum.problems"), "f\n0", 'after leave_cluster() its tables are local');
+is($standby->sqlstate($KEYED), '', 'and a key needs no cluster');
+isnt($standby->sqlstate(q{SELECT quorum.outcome('visit')}), '', 'nor is it called rejected');
 $standby->stop;
 
 # ---- a member without a quorum

@@ -105,6 +105,9 @@ my $keyed = q{BEGIN; SET LOCAL quorum.token = 'local'; INSERT INTO own VALUES (-
 is(join(' ', map { $n2->sqlstate($keyed) || 'ok' } 1, 2), 'ok 23505', 'a transaction on local tables commits once');
 like($n1->sql(q{SELECT * FROM quorum.outcome('local')}), qr/^committed/, 'and another server knows that');
 is($n2->sql('SELECT count(*) FROM own WHERE id = -1'), 1, 'its row is there once');
+$n2->refuses('one that cannot be prepared', q{BEGIN; SET LOCAL quorum.token = 'other'; LISTEN news; INSERT INTO own VALUES (-2); COMMIT},
+	'0A000', qr/HINT: .*quorum\.token/);
+$n2->refuses('one in another database', qq{\\connect template1\nSET quorum.token = 'other'; CREATE TABLE own ()}, '0A000', qr/HINT: .*quorum\.token/);
 
 # ---- numbers of sequences that are not interleaved never repeat
 
