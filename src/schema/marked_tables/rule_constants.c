@@ -14,6 +14,7 @@
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "log/entries/writeset.h"
+#include "schema/marked_tables/former_names.h"
 #include "schema/marked_tables/rule_constants.h"
 #include "schema/marked_tables/rule_statements.h"
 #include "tables/definitions/table_functions.h"
@@ -39,6 +40,9 @@ rule_constants_begin(DdlStatement *statement, Oid relid)
 {
 	statement->record.constant_groups |= CONSTANTS_RULES;
 
+	if (IsA(statement->node, DropStmt) && rule_changes_function(statement->node))
+		former_names_note_drop(rule_function_of(statement->node));
+
 	/* A GRANT can name thousands of tables, and calls nothing. */
 	if (!IsA(statement->node, GrantStmt))
 		statement->functions = table_functions_list(relid);
@@ -61,6 +65,8 @@ rule_constants_finish(DdlStatement *statement, Oid relid)
 	ListCell   *cell;
 
 	note_new_trigger(node, relid);
+	if (IsA(node, CreateFunctionStmt))
+		former_names_note_function(rule_function_of(node));
 	foreach(cell, rule_grants_on_functions(node) ? rule_granted_functions((GrantStmt *) node) : NIL)
 		ddl_record_add_constant(&statement->record, CONSTANTS_RULES, GRANTED_KEY, format_procedure_qualified(lfirst_oid(cell)));
 	foreach(cell, IsA(node, GrantStmt) ? NIL : table_functions_list(relid))
@@ -134,7 +140,11 @@ rule_constants_prepare(DdlStatement *statement)
 	if (rule_grants_on_functions(statement->node))
 		aim_at_functions((GrantStmt *) statement->node,
 						 ddl_record_constants(&statement->record, CONSTANTS_RULES, GRANTED_KEY));
-	table_functions_create_missing(functions_in(&statement->record));
+
+	/* A new function is among the missing ones, which are created first. */
+	if (IsA(statement->node, CreateFunctionStmt))
+		((CreateFunctionStmt *) statement->node)->replace = true;
+	(void) table_functions_create_missing(functions_in(&statement->record));
 }
 
 void

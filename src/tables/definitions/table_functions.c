@@ -6,18 +6,29 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_proc.h"
 #include "miscadmin.h"
+#include "storage/proc.h"
+#include "storage/sinval.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
+#include "utils/catcache.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
+#include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
 #include "base/util/internal_query.h"
 #include "base/util/pinned_catalog.h"
@@ -71,8 +82,8 @@ static const char uses_query[] =
 					  " UNION SELECT tgrelid FROM pg_trigger WHERE tgname = '" COPY_TRIGGER_NAME "'")
 	" SELECT relid, id FROM used WHERE class = 'pg_proc'::regclass AND " IS_NOT_OF_EXTENSION("class", "id");
 
-List *
-table_functions_in_use(void)
+static List *
+search_uses(void)
 {
 	List	   *values = NIL;
 	List	   *uses = NIL;
@@ -90,6 +101,41 @@ table_functions_in_use(void)
 	return uses;
 }
 
+/* A statement asks several times.  The answer holds until this transaction or another changes the catalogs. */
+List *
+table_functions_in_use(void)
+{
+	static List *uses = NIL;	/* in TopTransactionContext */
+	static uint64 searched_at[4];
+	uint64		now[lengthof(searched_at)];
+
+	CommandCounterIncrement();
+	AcceptInvalidationMessages();
+	now[0] = LOCAL_XID(MyProc);
+	now[1] = GetCurrentSubTransactionId();
+	now[2] = GetCurrentCommandId(false);
+	now[3] = SharedInvalidMessageCounter;
+	if (memcmp(now, searched_at, sizeof(now)) != 0)
+	{
+		List	   *found = search_uses();
+		MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
+
+		if (searched_at[0] == now[0])
+			list_free(uses);
+		uses = list_copy(found);
+		memcpy(searched_at, now, sizeof(now));
+		MemoryContextSwitchTo(old_context);
+	}
+	return list_copy(uses);
+}
+
+bool
+table_functions_may_use(Oid function)
+{
+	return function >= FirstNormalObjectId && !isAnyTempNamespace(get_func_namespace(function)) &&
+		!OidIsValid(getExtensionOfObject(ProcedureRelationId, function));
+}
+
 List *
 table_functions_callers(const List *uses, Oid function)
 {
@@ -102,11 +148,20 @@ table_functions_callers(const List *uses, Oid function)
 }
 
 List *
-table_functions_privileges(Oid relid)
+functions_named(Oid schema, const char *name)
 {
-	return table_catalog_query("SELECT DISTINCT signature, CASE WHEN grantee <> 0 THEN pg_get_userbyid(grantee) END"
-							   " FROM (" TABLE_FUNCTIONS ") AS f JOIN pg_proc USING (oid),"
-							   " aclexplode(coalesce(proacl, acldefault('f', proowner))) WHERE grantee <> proowner", relid);
+	CatCList   *found = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
+	List	   *functions = NIL;
+
+	for (int i = 0; i < found->n_members; i++)
+	{
+		Form_pg_proc form = (Form_pg_proc) GETSTRUCT(&found->members[i]->tuple);
+
+		if (!OidIsValid(schema) || form->pronamespace == schema)
+			functions = lappend_oid(functions, form->oid);
+	}
+	ReleaseSysCacheList(found);
+	return functions;
 }
 
 const TableFunction *
@@ -153,9 +208,10 @@ create_function(const char *source, Oid owner)
 	AtEOXact_GUC(true, level);
 }
 
-void
+List *
 table_functions_create_missing(const List *wanted)
 {
+	List	   *created = NIL;
 	ListCell   *cell;
 
 	foreach(cell, wanted)
@@ -166,8 +222,12 @@ table_functions_create_missing(const List *wanted)
 
 		/* An ordinary role's code must not come to belong to a superuser of the same name. */
 		if (function->source[0] != '\0' && OidIsValid(owner) && superuser_arg(owner) != is_ordinary && is_missing(function))
+		{
 			create_function(function->source, owner);
+			created = lappend(created, lfirst(cell));
+		}
 	}
+	return created;
 }
 
 void
@@ -195,7 +255,7 @@ table_functions_require(Oid relid, const List *wanted)
 					 errmsg("function %s, which table %s calls, is not the same on all nodes",
 							function->signature, qualified_name_of(relid)),
 					 errdetail("Its source or attributes differ, or the owner or privileges of a SECURITY DEFINER function."),
-					 errhint("Run CREATE OR REPLACE FUNCTION on the node where it is wrong, with quorum.ddl set to "
-							 "\"local\" if apply has stopped there.")));
+					 errhint("Run CREATE OR REPLACE FUNCTION or GRANT on the node where it is wrong, with quorum.ddl "
+							 "set to \"local\" if apply has stopped there.")));
 	}
 }

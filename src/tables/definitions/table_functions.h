@@ -60,7 +60,7 @@
 #define TABLE_FUNCTIONS \
 	WITH_USED_OBJECTS("SELECT $1::oid") \
 	" SELECT f.oid, f.oid::regprocedure::text AS signature, encode(sha256(convert_to(concat_ws(' '," \
-	"  prosecdef, proisstrict, provolatile, proconfig, prosrc," \
+	"  prosecdef, proisstrict, provolatile, proconfig, prosrc, pg_get_function_result(f.oid)," \
 	"  (SELECT (CASE WHEN rolsuper THEN '' ELSE rolname END, has_function_privilege('public', f.oid, 'EXECUTE'))" \
 	"   FROM pg_roles WHERE oid = proowner AND prosecdef)," \
 	"  regexp_replace(pg_get_function_sqlbody(f.oid), '::[[:alnum:]_]+( varying)?([[][]])?|[()[:space:]]', '', 'g')," \
@@ -71,6 +71,19 @@
 	"  THEN pg_get_functiondef(f.oid) ELSE '' END AS source" \
 	" FROM used JOIN pg_proc AS f ON (f.tableoid, f.oid) = (class, id) JOIN pg_language AS l ON l.oid = prolang" \
 	" WHERE " IS_NOT_OF_EXTENSION("class", "id")
+
+/*
+ * A query for the privileges on the functions of a subquery `f`, which is TABLE_FUNCTIONS: `signature`, `role`
+ * (empty for PUBLIC), `option` and `undo`.  They take the same form as those on a table; see table_rules.c.
+ */
+#define FUNCTION_PRIVILEGES \
+	"SELECT DISTINCT signature, CASE WHEN grantee <> 0 THEN pg_get_userbyid(grantee) ELSE '' END AS role, option," \
+	" format('REVOKE %sEXECUTE ON ROUTINE %s FROM %s CASCADE'," \
+	"  CASE WHEN option <> '' OR grantor <> proowner THEN 'GRANT OPTION FOR ' END, signature," \
+	"  CASE WHEN grantor <> proowner THEN grantor::regrole::text WHEN grantee <> 0 THEN grantee::regrole::text" \
+	"   ELSE 'PUBLIC' END) AS undo" \
+	" FROM f JOIN pg_proc USING (oid), aclexplode(coalesce(proacl, acldefault('f', proowner)))," \
+	" (VALUES (''), (' WITH GRANT OPTION')) AS v (option) WHERE grantee <> proowner AND (option = '' OR is_grantable)"
 
 /*
  * Another node creates a missing function as its owner, with the default privileges.  So there is no source if
@@ -96,17 +109,23 @@ extern List *table_functions_list(Oid relid);
  */
 extern List *table_functions_in_use(void);
 
+/* False if this function cannot be among those.  Much faster than the search. */
+extern bool table_functions_may_use(Oid function);
+
 /* The tables of those pairs that call this function. */
 extern List *table_functions_callers(const List *uses, Oid function);
 
-/* The signature and a role that may execute it (NULL for PUBLIC), in turn, for the functions of the table. */
-extern List *table_functions_privileges(Oid relid);
+/* The OIDs of the functions with this name in the schema, or with InvalidOid in any. */
+extern List *functions_named(Oid schema, const char *name);
 
 /* Returns NULL if the list has no function with that signature. */
 extern const TableFunction *table_functions_find(const List *functions, const char *signature);
 
-/* The next two take another node's list.  The first needs a superuser, and skips a function whose owner is missing. */
-extern void table_functions_create_missing(const List *wanted);
+/*
+ * The next two take another node's list.  The first needs a superuser, skips a function whose owner is missing, and
+ * returns those that it has created.
+ */
+extern List *table_functions_create_missing(const List *wanted);
 
 /* Raises an error if one of these functions is missing, or if the table calls it and its hash is different here. */
 extern void table_functions_require(Oid relid, const List *wanted);

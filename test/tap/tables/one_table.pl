@@ -176,6 +176,9 @@ check_column('a resumption', 'resumed', $second);
 my $trigger = 'AFTER INSERT ON gapped EXECUTE FUNCTION nothing()';
 $first->sql("CREATE TRIGGER dropped $trigger; CREATE TRIGGER old_name $trigger");
 $away->sql("SET quorum.ddl = 'local'; CREATE TRIGGER own $trigger");
+$first->sql(q{CREATE FUNCTION gapped_secret() RETURNS bool RETURN true; CREATE POLICY secret ON gapped USING (gapped_secret());
+	ALTER FUNCTION gapped_secret SECURITY DEFINER; REVOKE ALL ON FUNCTION gapped_secret FROM PUBLIC;
+	GRANT EXECUTE ON FUNCTION gapped_secret TO clerk});
 $cluster->wait_applied;
 $away->stop;
 $first->sql(setting_up('logged', @possible));
@@ -185,6 +188,7 @@ $_->sql('CREATE ROLE stranger') foreach $first, $second;
 $first->sql('GRANT SELECT ON gate TO stranger;' . setting_up('replayed', @possible) . setting_up('gapped', @possible));
 $first->sql('GRANT DELETE ON replayed, gapped TO clerk');
 $first->sql('DROP TRIGGER dropped ON gapped; ALTER TRIGGER old_name ON gapped RENAME TO new_name');
+$first->sql('REVOKE ALL ON FUNCTION gapped_secret FROM clerk; GRANT EXECUTE ON FUNCTION gapped_secret TO heir');
 $cluster->wait_applied;
 $_->sql(q{DELETE FROM quorum.table_ddl WHERE statement ~ 'gapped' AND statement !~ 'replayed'}) foreach $first, $second;
 $away->start;
@@ -200,6 +204,9 @@ check_column('a resync', 'replayed', $away);
 check_column('a resync with a gap in the history', 'gapped', $away);
 is($away->sql(q{SELECT array_agg(tgname ORDER BY tgname) FROM pg_trigger WHERE tgrelid = 'gapped'::regclass AND NOT tgisinternal}),
 	'{d,k,new_name,own,t}', "the gap leaves the node its own trigger, but none that the others have dropped or renamed");
+is($away->sql(q{SELECT has_function_privilege(role, 'gapped_secret()', 'EXECUTE') FROM unnest('{clerk, heir}'::name[]) AS role}),
+	"f\nt", 'nor the former privileges on a function');
+$first->sql('DROP POLICY secret ON gapped');
 
 # ---- a join
 my $new = $cluster->add_instance('n4');

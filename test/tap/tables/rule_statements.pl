@@ -108,6 +108,31 @@ is($leader->sql($differences), 1, 'a local one is a difference');
 $leader->sql('REVOKE ALL ON FUNCTION admits FROM guest');
 is($leader->sql($differences), 0, 'until it is repeated for all');
 
+my $executors = q{SELECT array_agg(a::text ORDER BY a::text) FROM pg_proc, unnest(proacl) AS a WHERE proname = 'admits' AND a::text !~ '^native'};
+$follower->sql("CREATE ROLE native; $local GRANT EXECUTE ON FUNCTION admits TO PUBLIC, native;
+	GRANT EXECUTE ON FUNCTION admits TO clerk, app WITH GRANT OPTION; SET ROLE app; GRANT EXECUTE ON FUNCTION admits TO guest");
+$leader->sql("$local GRANT EXECUTE ON FUNCTION admits TO clerk; GRANT EXECUTE ON FUNCTION admits TO heir WITH GRANT OPTION");
+is($leader->sqlstate(q{SELECT quorum.align_rules('counted')}), '', 'align_rules() accepts privileges that differ');
+$cluster->wait_applied;
+is($follower->sql($executors), $leader->sql($executors), 'and carries them');
+is($follower->sql(q{SELECT has_function_privilege('native', 'admits()', 'EXECUTE')}), 't', "but for those of a node's own roles");
+
+$_->sql('CREATE FUNCTION small(int) RETURNS bool IMMUTABLE RETURN $1 < 9; CREATE TABLE sized (id int PRIMARY KEY CHECK (small(id)))')
+  foreach $cluster->nodes;
+$leader->sql('REVOKE ALL ON FUNCTION small FROM PUBLIC');
+$leader->refuses('a marking that would revoke one', q{SELECT quorum.replicate('sized')}, '55000', qr/would lose these rules: GRANT EXECUTE/);
+$leader->sql(q{SELECT quorum.replicate_tables('{sized}', overwrite => true)});
+$cluster->all_show(q{SELECT has_function_privilege('guest', 'small(int)', 'EXECUTE')}, 'f', 'overwrite does');
+
+my $namesake = q{CREATE FUNCTION size_of(int) RETURNS int LANGUAGE %s AS 'int4abs';};
+$follower->sql(sprintf($namesake, 'internal') . 'REVOKE ALL ON FUNCTION size_of FROM PUBLIC');
+$leader->sql('SET ROLE app; SET check_function_bodies = off;' . sprintf($namesake, 'sql')
+	  . q{CREATE TABLE posed (id int PRIMARY KEY); CREATE POLICY p ON posed USING (size_of(id) > 0); RESET ROLE; SELECT quorum.replicate('posed')});
+$cluster->wait_applied;
+is($follower->sql(q{SELECT has_function_privilege('app', 'size_of(int)', 'EXECUTE')}), 'f',
+	"a role's function gives no privilege on an untrusted one with the same text");
+$leader->sql('DROP TABLE posed CASCADE');
+
 # ---- functions that only a quoted body calls
 my $rate = q{CREATE OR REPLACE FUNCTION rate() RETURNS int LANGUAGE sql AS 'SELECT %d'};
 my $stamp = q{CREATE OR REPLACE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := %s; RETURN NEW; END'};
@@ -119,7 +144,23 @@ is(stamped(), 1, 'a trigger brings them');
 $leader->sql(sprintf($rate, 2));
 $cluster->wait_applied;
 is(stamped(), 2, 'replacing one is shared');
-$leader->refuses('dropping one', 'DROP FUNCTION rate', '0A000', qr/cannot drop a function of replicated table "priced"/);
+$leader->refuses("leaving its callers without it: $_", $_, '0A000', qr/cannot drop a function of replicated table "priced"/)
+  foreach 'DROP FUNCTION rate', 'DROP FUNCTION rate CASCADE', 'DROP FUNCTION IF EXISTS absent, rate',
+  'BEGIN; CREATE FUNCTION fresh() RETURNS int RETURN 5; DROP FUNCTION rate; ALTER FUNCTION fresh RENAME TO rate; COMMIT';
+foreach my $case ([ bigint => 7, 'SECURITY DEFINER' ], [ int => 2, '' ])
+{
+	my ($type, $value, $options) = @$case;
+	is($leader->sqlstate("BEGIN; DROP FUNCTION rate; CREATE FUNCTION rate() RETURNS $type $options LANGUAGE sql AS 'SELECT $value'; COMMIT"),
+		'', "one transaction changes its type to $type");
+	$cluster->all_show("SELECT pg_typeof(rate()) = '$type'::regtype", 't', 'on all nodes');
+	is(stamped(), $value, 'whose triggers call the new one');
+}
+foreach my $owners ([ $cluster->nodes ], [$leader])
+{
+	$_->sql('CREATE FUNCTION rate(text) RETURNS int RETURN 4') foreach @$owners;
+	is($leader->sqlstate('DROP FUNCTION rate(text)'), '', 'an overload is dropped');
+	$cluster->all_show(q{SELECT to_regprocedure('rate(text)')}, '', 'wherever it exists');
+}
 $leader->sql(q{CREATE FUNCTION "Tax"() RETURNS int LANGUAGE sql AS 'SELECT rate() * 10';} . sprintf($stamp, 'public."Tax"()'));
 $cluster->wait_applied;
 is(stamped(), 20, 'a new body brings its own');
@@ -127,6 +168,8 @@ $leader->sql('CREATE FUNCTION secret() RETURNS int SECURITY DEFINER RETURN 1');
 $leader->refuses('one that cannot be brought', sprintf($stamp, 'secret()'), '42883', qr/secret\(\).* does not exist/);
 $follower->sql('CREATE FUNCTION secret() RETURNS int SECURITY DEFINER RETURN 2');
 $leader->refuses('one that differs', sprintf($stamp, 'secret()'), '55000', qr/secret\(\).* is not the same on all nodes/);
+$_->sql(sprintf(q{CREATE FUNCTION typed() RETURNS %s LANGUAGE sql AS 'SELECT 1'}, $_ == $leader ? 'int' : 'numeric')) foreach $cluster->nodes;
+$leader->refuses('one of another type', sprintf($stamp, 'typed()'), '55000', qr/typed\(\).* is not the same on all nodes/);
 foreach my $node ($cluster->nodes)
 {
 	$node->sql('CREATE FUNCTION rate(int) RETURNS int RETURN 3');
@@ -136,6 +179,18 @@ foreach my $node ($cluster->nodes)
 	$leader->sql('ALTER FUNCTION rate(int) RENAME TO unused_on_' . $node->name);
 	$cluster->wait_applied;
 }
+
+# A search for the tables' functions scans quorum.replicated_table, so the statistics count the searches.
+sub searches
+{
+	my ($sql) = @_;
+	my $scans = q{SELECT seq_scan + idx_scan FROM pg_stat_xact_all_tables WHERE relid = 'quorum.replicated_table'::regclass};
+	my ($before, $after) = split /\n/, $leader->sql("BEGIN; $scans; $sql; $scans; ROLLBACK");
+	return $after - $before;
+}
+my $creation = join('', 'CREATE SCHEMA many;', map { "CREATE OR REPLACE FUNCTION many.f$_() RETURNS int RETURN 1;" } 1 .. 50);
+cmp_ok(searches("$creation DROP SCHEMA many CASCADE"), '<', 25, 'local functions are created and dropped without a search for each');
+cmp_ok(searches($creation . 'ALTER FUNCTION many.f1 STRICT;' x 50), '<', 100, 'and altered without repeating it');
 
 $leader->sql('CREATE TABLE tally (id int REFERENCES counted); ALTER TABLE counted DISABLE TRIGGER ALL');
 $follower->sql('ALTER TABLE counted ENABLE TRIGGER ALL');
