@@ -187,6 +187,8 @@ $first->sql(setting_up('logged', @possible));
 $_->sql('CREATE ROLE stranger') foreach $first, $second;
 $first->sql('GRANT SELECT ON gate TO stranger;' . setting_up('replayed', @possible) . setting_up('gapped', @possible));
 $first->sql('GRANT DELETE ON replayed, gapped TO clerk');
+$first->sql(q{CREATE FUNCTION callee() RETURNS int RETURN 1; CREATE FUNCTION caller() RETURNS bool LANGUAGE sql AS 'SELECT callee() > 0';
+	CREATE POLICY calls ON replayed USING (caller()); BEGIN; DROP FUNCTION callee; CREATE FUNCTION callee() RETURNS bigint RETURN 2; COMMIT});
 $first->sql('DROP TRIGGER dropped ON gapped; ALTER TRIGGER old_name ON gapped RENAME TO new_name');
 $first->sql('REVOKE ALL ON FUNCTION gapped_secret FROM clerk; GRANT EXECUTE ON FUNCTION gapped_secret TO heir');
 $cluster->wait_applied;
@@ -201,6 +203,7 @@ QuorumCluster::wait_until('the node to stop', sub { ($away->status('last_error')
 $away->sql('SELECT quorum.resync()', timeout => 120);
 check_column('the log', 'logged', $away);
 check_column('a resync', 'replayed', $away);
+is($away->sql('SELECT pg_typeof(callee())'), 'bigint', 'a resync: a function that was dropped and created again');
 check_column('a resync with a gap in the history', 'gapped', $away);
 is($away->sql(q{SELECT array_agg(tgname ORDER BY tgname) FROM pg_trigger WHERE tgrelid = 'gapped'::regclass AND NOT tgisinternal}),
 	'{d,k,new_name,own,t}', "the gap leaves the node its own trigger, but none that the others have dropped or renamed");
