@@ -244,6 +244,7 @@ sub _suspend
 {
 	my ($cluster, $caller, @machines) = @_;
 	$cluster->execute($caller, 'SELECT quorum.suspend_tables()');
+	$cluster->{was_suspended} = 1;
 	foreach my $machine (@machines)
 	{
 		OperatedCluster::await('the suspension', sub {
@@ -621,6 +622,16 @@ sub promote_standby
 	return remove_tree($other->{data});
 }
 
+# quorumctl leave drops the extension, and with it the record that the server has had the application's upgrades.
+sub _confirm_upgrade
+{
+	my ($machine) = @_;
+	$machine->sql('ALTER SYSTEM SET shared_preload_libraries = pg_quorum');
+	Lifecycle::stop($machine);
+	$machine->start;
+	return $machine->sql('CREATE EXTENSION pg_quorum; SELECT quorum.resume_tables()');
+}
+
 # The client moves first, because the tables of a server that has left are no longer shared.
 sub leave_and_return
 {
@@ -630,6 +641,7 @@ sub leave_and_return
 		? $machine->psql('SELECT quorum.leave_cluster()') : _quorumctl($machine, qw(leave --writable --restart)));
 	$cluster->require_own($machine);
 	_miss($cluster, $machine, $change);
+	_confirm_upgrade($machine) if $cluster->{was_suspended} && $cluster->{form} ne 'sql';
 	_join($cluster, $machine, $change, 'overwrites');
 	_drop_saved_rows($cluster, $machine);
 	return $cluster->allow_marking($machine);

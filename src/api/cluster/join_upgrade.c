@@ -64,7 +64,8 @@ refuse_old_tables(PeerConnection *leader)
 				 errdetail("The members have upgraded their application in a suspension. If this server ran those "
 						   "migrations after the join, they would change the shared rows a second time."),
 				 errhint("Run the application's upgrade on this server, and confirm that by calling "
-						 "quorum.resume_tables() here. Then repeat the join.")));
+						 "quorum.resume_tables() here, after loading the library and creating the extension. Then "
+						 "repeat the join.")));
 	}
 }
 
