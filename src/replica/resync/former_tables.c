@@ -26,6 +26,7 @@
 #include "replica/resync/missed_ddl.h"
 #include "replica/resync/snapshot_internal.h"
 #include "schema/dump/schema_rebuild.h"
+#include "tables/current_entry.h"
 #include "tables/definitions/name_conflicts.h"
 #include "tables/definitions/table_dependents.h"
 
@@ -185,6 +186,7 @@ former_tables_save_rows(const List *schemas)
 			Oid			aside;
 
 			/* This keeps writers out, and admits the pg_dump that compares the definitions next. */
+			apply_note_relation(relid);
 			LockRelationOid(relid, ExclusiveLock);
 			if (get_rel_name(relid) != NULL && replicated_table_by_relid(relid) == NULL)
 				name_conflict_save_rows_without_types(relid);
@@ -195,6 +197,7 @@ former_tables_save_rows(const List *schemas)
 				object_make_local(NamespaceRelationId, aside);
 		}
 	}
+	apply_note_table(NULL, NULL);
 }
 
 /* ---- tables that the cluster no longer has ---- */

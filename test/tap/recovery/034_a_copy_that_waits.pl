@@ -45,7 +45,7 @@ leave();
 $victim->sql(q{BEGIN; UPDATE main SET v = 'prepared' WHERE id = 1; PREPARE TRANSACTION 'p'});
 my $join = start_join();
 QuorumCluster::wait_until('the copy to wait for the lock', sub { $victim->query(
-	q{SELECT count(*) FROM pg_locks WHERE NOT granted AND mode = 'AccessExclusiveLock'})->{rows} eq '1' }, 60);
+	q{SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'main'::regclass})->{rows} eq '1' }, 60);
 note('waits, with status ' . ($victim->query('SELECT role, coalesce(last_error, $$-$$), (SELECT phase FROM quorum.snapshot_progress) FROM quorum.status')->{rows}));
 my $held;
 QuorumCluster::wait_until('the donor to have sent its rows', sub { ($held = held_snapshots()) =~ /\d/ }, 15);
@@ -62,7 +62,7 @@ $victim->stop('fast');
 $join->finish;
 $victim->start;
 QuorumCluster::wait_until('the copy to wait again', sub { $victim->query(
-	q{SELECT count(*) FROM pg_locks WHERE NOT granted AND mode = 'AccessExclusiveLock'})->{rows} eq '1' }, 60);
+	q{SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'main'::regclass})->{rows} eq '1' }, 60);
 my $left = $victim->query('SELECT quorum.leave_cluster(force => true)', timeout => 60);
 ok($left->{ok}, 'it leaves in the middle') or diag($left->{stderr});
 is($victim->sql('SELECT count(*) FROM main'), '2000', 'with all its rows');
