@@ -95,6 +95,14 @@ like($other->query('SELECT quorum.resync(drop_local_objects => true)', timeout =
 $cluster->wait_applied;
 is($other->sql(q{SELECT to_regclass('common'), to_regclass('common_d'), to_regclass('c')}), '||', 'it has then caught up');
 
+# ---- privileges and row security are shared, and go with their table
+$_->sql('CREATE ROLE reader') foreach $cluster->nodes;
+mark('granted');
+$origin->sql(q{GRANT SELECT, UPDATE (v) ON granted TO reader; GRANT USAGE ON granted_id_seq TO reader;
+	ALTER TABLE granted ENABLE ROW LEVEL SECURITY; DROP TABLE granted CASCADE});
+$cluster->wait_applied;
+ok(!$other->log_contains(qr/dropped local objects of replicated table public\.granted/), 'they are no local objects');
+
 # ---- a server without a vote
 $other->sql('CREATE VIEW of_a AS TABLE a');
 $origin->sql("SELECT quorum.demote_node('$name')", timeout => 60);
