@@ -37,6 +37,7 @@
 #include "ipc/reads/read_round.h"
 #include "log/markers/marked_commits.h"
 #include "transaction/prepared/block_commit.h"
+#include "transaction/prepared/changed_settings.h"
 #include "transaction/prepared/mixed_commit.h"
 #include "transaction/prepared/temporary_objects.h"
 #include "transaction/prepared/two_phase_guard.h"
@@ -62,6 +63,7 @@ static struct
 	bool		changes_catalogs;
 	bool		wait_was_canceled;	/* that of the PREPARE, for a synchronous standby */
 	bool		is_marked;		/* for abort, during the PREPARE */
+	bool		reverts_settings;	/* the second transaction does, and is running */
 	AbortMark	mark;
 	Oid			user;			/* to return to */
 	int			synchronous_commit;
@@ -201,6 +203,7 @@ mixed_commit_prepare(PreparedId id)
 	char	   *token = MemoryContextStrdup(commit_memory(), quorum_token);
 	int			timeout_ms = quorum_commit_timeout_ms;
 	Oid			user = GetUserId();
+	List	   *settings = changed_settings_list();
 
 	Assert(own.stage == STAGE_NONE && !IsSubTransaction());
 	temporary_objects_before_prepare();
@@ -219,11 +222,14 @@ mixed_commit_prepare(PreparedId id)
 
 	/* SET LOCAL has ended.  The role owns the idempotency key, and decides what an error may show. */
 	start_internal_transaction();
+	own.user = GetUserId();
+	own.reverts_settings = settings != NIL;
+	changed_settings_revert(settings);
 	if (strcmp(token, quorum_token) != 0)
 		set_local("quorum.token", token);
 	if (timeout_ms != quorum_commit_timeout_ms)
 		set_local("quorum.commit_timeout", psprintf("%d", timeout_ms));
-	own.user = become(user);
+	(void) become(user);
 
 	/* Nothing has left this node yet, so whatever has asked the transaction to stop can have its way. */
 	if (own.is_marked)
@@ -249,6 +255,9 @@ mixed_commit_finish(void)
 
 	/* Invariant 3.  COMMIT PREPARED follows in the WAL, and flushes this commit too. */
 	Assert(own.stage == STAGE_PREPARED);
+	if (own.reverts_settings)
+		changed_settings_settle(false);
+	own.reverts_settings = false;
 	(void) become(own.user);
 	SESSION_ORIGIN_LSN = own.origin_lsn;
 	set_local("synchronous_commit", "off");
@@ -319,6 +328,11 @@ mixed_commit_xact(XactEvent event)
 
 	if (stage == STAGE_NONE || (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT))
 		return;
+	if (own.reverts_settings)
+	{
+		changed_settings_settle(true);
+		(void) become(GetOuterUserId());	/* the abort has restored the user that the first transaction left */
+	}
 	memset(&own, 0, sizeof(own));
 	own_prepared_commit = NULL;
 	commit_memory_move(TopTransactionContext);

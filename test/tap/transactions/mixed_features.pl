@@ -98,6 +98,10 @@ works('open savepoints, and AND CHAIN', qq{
 	BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT s; $BOTH; SAVEPOINT t; COMMIT AND CHAIN;
 	SELECT current_setting('transaction_isolation') = 'serializable'});
 works('a deferred trigger', 'BEGIN; INSERT INTO own VALUES (#); SAVEPOINT s; INSERT INTO late VALUES (#); COMMIT; SELECT true');
+works('SET stays, and SET LOCAL does not', qq{
+	SET app.tenant = 1; SET work_mem = '5MB'; BEGIN; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; $BOTH; CREATE ROLE hired;
+	SET app.tenant = 2; SET LOCAL app.tenant = 3; RESET work_mem; SET SESSION AUTHORIZATION hired; COMMIT;
+	SELECT (current_user, session_user, current_setting('app.tenant'), current_setting('work_mem')) = ('hired', 'hired', '2', '4MB')});
 works('a held cursor', "BEGIN; DECLARE held CURSOR WITH HOLD FOR SELECT true; $BOTH; COMMIT; FETCH held");
 works('a procedure', "DO \$\$DECLARE r record; BEGIN FOR r IN SELECT 1 LOOP $BOTH; COMMIT; END LOOP; END\$\$; SELECT true");
 works('one statement', 'WITH w AS (INSERT INTO own VALUES (#)) INSERT INTO shared VALUES (#); SELECT true');

@@ -16,6 +16,7 @@ $cluster->wait_for_newest_log_format;
 $leader->sql(q{CREATE TABLE account (id int PRIMARY KEY); SELECT quorum.replicate('account')});
 $cluster->wait_applied;
 $node->sql('CREATE TABLE job (id int); CREATE UNLOGGED TABLE cache (id int); CREATE TABLE old ()');
+$node->sql(q{CREATE ROLE tenant; SET quorum.ddl = 'local'; GRANT ALL ON job, account TO tenant});
 
 my @sessions;
 
@@ -69,9 +70,13 @@ $node->without_apply(sub {
 	$node->refuses("$_ PREPARED by a superuser", "$_ PREPARED '$name'", '42939', qr/reserved for pg_quorum/)
 	  foreach 'COMMIT', 'ROLLBACK';
 
-	$loser = committing(0, both(1));
+	$loser = committing(0, q{SET ROLE tenant; SET search_path = other, public; SET app.tenant = 7; SET LOCAL app.tenant = 8;
+		SET quorum.commit_timeout = '1h';} . both(1));
 	is($loser->outcome, '40001', 'a mixed transaction can lose a conflict');
 	like($loser->error, qr/\(id\)=\(1\)/, 'and names the key');
+	is($loser->run(q{SELECT current_user = session_user, current_setting('role'), current_setting('app.tenant'),
+		current_setting('quorum.commit_timeout'), source FROM pg_settings WHERE name = 'search_path'}), 't|none||0|default',
+		'its SET is undone');
 });
 wait_until_settled();
 is( $node->sql(q{SELECT array_agg(id ORDER BY id), to_regclass('created'), to_regclass('old'), lo_get(4711) FROM job}),
