@@ -200,6 +200,23 @@ $origin->sql('INSERT INTO player VALUES (1, 1)');
 $third->refuses('a key that unreplicate() has just made local', 'DELETE FROM team', '23503', qr/on table "player"/);
 kill('CONT', $checker);
 
+# ---- without a worker, nothing would keep new references out until the commit
+
+$node->restart;    # ends a worker that waits for its next task
+$cluster->wait_applied;
+$node->sql('CREATE TABLE wide WITH (parallel_workers = 16) AS SELECT generate_series(1, 10000) AS n');
+my $query = WaitingSession->new($node);
+$query->send(q{SET max_parallel_workers = 16; SET max_parallel_workers_per_gather = 16; SET parallel_setup_cost = 0;
+	SET parallel_tuple_cost = 0; SELECT count(*) FROM wide WHERE pg_sleep(600) IS NULL});
+$node->poll_query_until('postgres', q{SELECT count(*) > 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'}) or die;
+$origin->refuses('a deletion while a server has no free worker slot', 'DELETE FROM users WHERE id = 31', '40001',
+	qr/max_worker_processes/);
+$node->sql(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query ~ 'FROM wide' AND backend_type = 'client backend'
+	AND pid <> pg_backend_pid()});
+$query->finish;
+$origin->sql('DELETE FROM users WHERE id = 31');
+is(feeds(31), '-', 'succeeds when one is free again');
+
 # ---- what deletes nothing
 
 $cluster->wait_applied;
