@@ -304,7 +304,11 @@ sub miss_upgrade
 		grep { $_ ne $machine->name } $cluster->look($machine, q{SELECT node_name FROM quorum.problems WHERE problem = 'not_upgraded'});
 	});
 	$cluster->execute($machine, $migration);
-	$cluster->execute($machine, 'SELECT quorum.resume_tables()');
+
+	# The random values leave nothing by which to recognize the accounts that its invoices reference.
+	my $result = $cluster->query($machine, 'SELECT quorum.resume_tables()');
+	like($result->{sqlstate}, qr/^(?:23503)?$/, 'the late server resumes, or asks about its references');
+	$cluster->execute($machine, 'SELECT quorum.resync(keep_references => true)') if $result->{sqlstate};
 	return _drop_saved_rows($cluster, $machine);
 }
 

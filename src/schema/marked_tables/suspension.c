@@ -231,25 +231,23 @@ List *
 suspension_leave_copies(void)
 {
 	List	   *relids = suspended_tables_list(REFERENCED_ALL);
-	List	   *older = NIL;
+	List	   *unwritten = NIL;
 	ListCell   *cell;
 
 	foreach(cell, relids)
 	{
 		LockRelationOid(lfirst_oid(cell), AccessExclusiveLock);
 		if (suspended_table_is_unwritten(lfirst_oid(cell)))
-			older = lappend_oid(older, lfirst_oid(cell));
-		else
-			referenced_rows_remember(lfirst_oid(cell), REFERENCES_WILL_BE_ALTERED);
+			unwritten = lappend_oid(unwritten, lfirst_oid(cell));
 	}
 	suspended_tables_release_all();
 	foreach(cell, relids)
 		replicated_table_leave_copy(lfirst_oid(cell), "copy");
 
 	/* Only now, or rule 5 would hide a key that has been reused since the resumption. */
-	foreach(cell, older)
+	foreach(cell, relids)
 		referenced_rows_remember(lfirst_oid(cell), REFERENCES_ARE_OLDER);
-	return older;
+	return unwritten;
 }
 
 /* ---- rule 4: joins ---- */

@@ -74,8 +74,8 @@ sub compact_log
 	return $cluster->wait_for_leader;
 }
 
-$_->sql('CREATE TABLE plan (id serial PRIMARY KEY, price int); CREATE TABLE invoice (plan int REFERENCES plan)') foreach $cluster->nodes;
-$n1->sql(q{INSERT INTO plan (price) VALUES (4); SELECT quorum.replicate('plan')});
+$_->sql('CREATE TABLE plan (id serial PRIMARY KEY, price int, name text NOT NULL UNIQUE); CREATE TABLE invoice (plan int REFERENCES plan)') foreach $cluster->nodes;
+$n1->sql(q{INSERT INTO plan (price, name) VALUES (4, 'basic'); SELECT quorum.replicate('plan')});
 $cluster->wait_applied;
 $n3->sql('INSERT INTO invoice VALUES (1)');
 
@@ -152,6 +152,24 @@ $n3->refuses('its local row does not pass to the new one', $resume, '23503', qr/
 is($n3->query($keep, timeout => 120)->{sqlstate}, '', 'unless the operator says so');
 $cluster->all_show('TABLE account', 'ada|2000', 'it has the present rows');
 is($n3->sql(q{SELECT to_regnamespace('set_aside_' || 'account'::regclass::oid)}), '', 'and has saved no older ones');
+
+# ---- and so is one that it has written
+my $older = 'UPDATE account SET born = born - 1';
+lose_n3();
+upgrade_without_n3($older, $resume);
+$n3->start;
+n3_waits('a node has missed an upgrade of referenced rows');
+$n3->sql("$local $older");
+is($n3->query($resume, timeout => 120)->{sqlstate}, '', 'its own upgrade makes them equal');
+lose_n3();
+upgrade_without_n3($older, $resume);
+$n1->sql($_) foreach 'DELETE FROM account', q{INSERT INTO account VALUES ('ada', 2020)};
+$n3->start;
+n3_waits('a node has missed such an upgrade and the reuse of a key');
+$n3->sql("$local $older");
+$n3->refuses('its local row does not pass to the new one', $resume, '23503', qr/letter.*keep_references/);
+is($n3->query($keep, timeout => 120)->{sqlstate}, '', 'unless the operator says so');
+$cluster->all_show('TABLE account', 'ada|2020', 'it has the present rows');
 $n3->sql('DROP TABLE letter');
 $n1->sql('TRUNCATE account; DROP TABLE account CASCADE');
 $cluster->wait_applied;
