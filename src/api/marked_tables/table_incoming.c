@@ -259,7 +259,8 @@ table_unmakeable_reason(const IncomingTable *table, int parts)
 		if (table->is_outdated)
 			reason = error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || error->detail == NULL ?
 				error->message : error->detail;
-		else if (table->is_kept && error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST && error->detail != NULL)
+		else if ((table->is_kept || (parts & DEFINITION_PROTECTS_FUNCTIONS) != 0) &&
+				 error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST && error->detail != NULL)
 			reason = psprintf("%s Add them to the marked table, remove them there, or pass overwrite => true.", error->detail);
 		else if (table->is_kept)
 			reason = psprintf("The table exists there, and cannot take the rules: %s.", error->message);

@@ -124,6 +124,14 @@ $leader->refuses('a marking that would revoke one', q{SELECT quorum.replicate('s
 $leader->sql(q{SELECT quorum.replicate_tables('{sized}', overwrite => true)});
 $cluster->all_show(q{SELECT has_function_privilege('guest', 'small(int)', 'EXECUTE')}, 'f', 'overwrite does');
 
+$_->sql('CREATE FUNCTION tiny(int) RETURNS bool IMMUTABLE RETURN $1 < 3') foreach $cluster->nodes;
+$follower->sql('GRANT EXECUTE ON FUNCTION tiny TO guest');
+$leader->sql('CREATE TABLE single (id int PRIMARY KEY CHECK (tiny(id)))');
+$leader->refuses('also if that node lacks the table', q{SELECT quorum.replicate('single')}, '55000',
+	qr/would lose these rules: GRANT EXECUTE.* TO guest.*overwrite => true/);
+$leader->sql(q{SELECT quorum.replicate_tables('{single}', overwrite => true)});
+$cluster->all_show(q{SELECT count(*) FROM pg_proc WHERE proname = 'tiny' AND proacl::text ~ 'guest'}, 0, 'until overwrite');
+
 my $namesake = q{CREATE FUNCTION size_of(int) RETURNS int LANGUAGE %s AS 'int4abs';};
 $follower->sql(sprintf($namesake, 'internal') . 'REVOKE ALL ON FUNCTION size_of FROM PUBLIC');
 $leader->sql('SET ROLE app; SET check_function_bodies = off;' . sprintf($namesake, 'sql')
