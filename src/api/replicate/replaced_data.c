@@ -249,48 +249,32 @@ compare_node(const OtherNode *node, bool must_be_current)
 }
 
 static void
-warn_not_compared(const char *name)
-{
-	ereport(WARNING,
-			(errcode(ERRCODE_WARNING),
-			 errmsg("could not compare large objects and tables of extensions with node \"%s\"", name),
-			 errdetail("The node cannot be reached. When it is back, it loses its own large objects and "
-					   "its rows in tables of extensions, and gets those of this node."),
-			 errhint("If you need that data, copy it before the node reconnects to the cluster.")));
-}
-
-static void
-compare_member(const MemberState *member, bool is_needed, StringInfo losses)
+compare_member(const MemberState *member, bool must_be_current, StringInfo losses)
 {
 	OtherNode	node = {member->node_name, NULL, losses};
 	char	   *why_not = NULL;
 
 	node.peer = peer_connect(member->conninfo, NULL, psprintf("node \"%s\"", node.name), &why_not);
-	if (node.peer == NULL && is_needed)
+	if (node.peer == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot compare large objects and tables of extensions with node \"%s\"", node.name),
 				 errdetail_internal("%s", why_not),
-				 errhint("Start that node. quorum.replicate_database(overwrite => true) instead DELETES such "
-						 "data on all other nodes, without comparing it.")));
-	if (node.peer == NULL)
-	{
-		warn_not_compared(node.name);
-		return;
-	}
-	compare_node(&node, is_needed);
+				 errhint("Start that node. quorum.replicate_database(overwrite => true) instead has all other "
+						 "nodes set such data aside, without comparing it.")));
+	compare_node(&node, must_be_current);
 	peer_close(node.peer);
 }
 
 void
-replaced_data_check(bool needs_all_nodes)
+replaced_data_check(bool must_be_current)
 {
 	StringInfoData losses;
 	ListCell   *cell;
 
 	initStringInfo(&losses);
 	foreach(cell, other_data_nodes())
-		compare_member(((PeerCall *) lfirst(cell))->member, needs_all_nodes, &losses);
+		compare_member(((PeerCall *) lfirst(cell))->member, must_be_current, &losses);
 	if (losses.len > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -298,5 +282,5 @@ replaced_data_check(bool needs_all_nodes)
 				 errdetail_internal("%s", losses.data),
 				 errhint("If another node has the current data, make the call there. If each node is to keep its "
 						 "own rows in a table, call quorum.keep_rows_local(). Otherwise copy what you need to "
-						 "this node, and call quorum.replicate_database(overwrite => true), which DELETES the rest.")));
+						 "this node, and call quorum.replicate_database(overwrite => true), which sets the rest aside.")));
 }

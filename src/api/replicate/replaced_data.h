@@ -4,7 +4,8 @@
  *
  * The call replaces their large objects, and the rows of their extensions' tables, with this node's.
  * After a failover under version 1.1 another node may hold the only copy of some.  Nothing is ever
- * merged, because the same OID or key can stand for different data on two nodes.
+ * merged, because the same OID or key can stand for different data on two nodes.  Each node sets
+ * its own aside (schema/dump/own_data.h).
  *
  * Process: client backend.
  */
@@ -20,9 +21,8 @@ extern List *replaced_data_tables(void);
 
 /*
  * Raises an error if another node has a large object or such a row that this node lacks, or has with
- * other contents.  With needs_all_nodes, each node must be reachable, and is waited for if it lags.
- * Without it, a node that cannot be reached causes a warning.
+ * other contents, or if a node cannot be reached.  With must_be_current, a node that lags is waited for.
  */
-extern void replaced_data_check(bool needs_all_nodes);
+extern void replaced_data_check(bool must_be_current);
 
 #endif							/* QUORUM_REPLACED_DATA_H */

@@ -46,6 +46,7 @@
 #include "schema/dump/column_order.h"
 #include "schema/dump/copy_steps.h"
 #include "schema/dump/derived_keys.h"
+#include "schema/dump/own_data.h"
 #include "schema/dump/schema_apply.h"
 #include "schema/dump/schema_dump.h"
 #include "schema/dump/script_versions.h"
@@ -334,6 +335,17 @@ drop_copies(void *schema_name)
 	}
 }
 
+/* The origin has not compared these with its own if it was told to overwrite, and they may have changed since. */
+static void
+save_own_data(void *record)
+{
+	ListCell   *cell;
+
+	own_data_save_large_objects();
+	foreach(cell, ((SchemaRecord *) record)->tables)
+		own_data_save_rows(((DdlTable *) lfirst(cell))->schema_name, ((DdlTable *) lfirst(cell))->table_name);
+}
+
 /* The tables' rows follow in later entries, as after quorum.replicate(). */
 static void
 begin_schema(SchemaRecord *record, uint32 origin_node)
@@ -344,6 +356,8 @@ begin_schema(SchemaRecord *record, uint32 origin_node)
 	if (!is_own)
 	{
 		schema_do_own_work(drop_copies, record->schema_name);
+		if (record->is_complete)
+			schema_do_own_work(save_own_data, record);
 		record->script = script_for_this_version(record->script);
 		schema_apply_script(record);
 	}

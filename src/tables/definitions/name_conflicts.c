@@ -179,25 +179,31 @@ name_conflict_is_in_use(Oid relid)
 }
 
 /* Only the table's owner can read the copy, because it has no policies. */
+char *
+name_conflict_save_result(Oid relid, const char *query)
+{
+	char	   *schema = create_schema_for(relid);
+	RangeVar   *copy = makeRangeVar(schema, free_name_in(schema, relid), -1);
+	char	   *copy_name = quote_qualified_identifier(schema, copy->relname);
+
+	run_sql(psprintf("CREATE TABLE %s AS %s", copy_name, query));
+	(void) table_revoke_privileges(copy);
+	run_sql(psprintf("ALTER TABLE %s OWNER TO %s", copy_name,
+					 quote_identifier(GetUserNameFromId(owner_of_relation(relid), false))));
+	return copy_name;
+}
+
 static void
 copy_rows(Oid relid, const char *columns)
 {
 	char	   *name = qualified_name_of(relid);
-	char	   *schema;
-	RangeVar   *copy;
 	char	   *copy_name;
 
 	/* The caller goes on to empty the table, so a row that arrived after the copy would be lost. */
 	Assert(own_locks_include(relid, AccessExclusiveLock) || own_locks_include(relid, ExclusiveLock));
 	if (!has_rows(relid))
 		return;
-	schema = create_schema_for(relid);
-	copy = makeRangeVar(schema, free_name_in(schema, relid), -1);
-	copy_name = quote_qualified_identifier(schema, copy->relname);
-	run_sql(psprintf("CREATE TABLE %s AS SELECT %s FROM ONLY %s", copy_name, columns, name));
-	(void) table_revoke_privileges(copy);
-	run_sql(psprintf("ALTER TABLE %s OWNER TO %s", copy_name,
-					 quote_identifier(GetUserNameFromId(owner_of_relation(relid), false))));
+	copy_name = name_conflict_save_result(relid, psprintf("SELECT %s FROM ONLY %s", columns, name));
 	ereport(WARNING,
 			(errmsg("the rows of local table %s were saved in %s because another node replicates that table",
 					name, copy_name),

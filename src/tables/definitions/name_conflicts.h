@@ -50,6 +50,9 @@ extern void name_conflict_save_rows(Oid relid);
 /* The same before the table's schema is replaced: values of the user's types are saved as text. */
 extern void name_conflict_save_rows_without_types(Oid relid);
 
+/* Saves a query's result as if it were the table's rows, and returns the name of the copy. */
+extern char *name_conflict_save_result(Oid relid, const char *query);
+
 /* After the cluster's rows have arrived: drops the rows that were saved, if the table has all of them again. */
 extern void name_conflict_drop_saved_rows(Oid relid);
 

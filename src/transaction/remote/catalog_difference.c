@@ -14,7 +14,11 @@
 #include "base/util/internal_query.h"
 #include "transaction/remote/catalog_difference.h"
 
-#define IN_SCHEMA "(n.nspname = $1 OR ($1 = '' AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('quorum', 'information_schema')))"
+/* Rows that were set aside in a local schema are in no copy's way. */
+#define IN_SCHEMA \
+	"(n.nspname = $1 OR ($1 = '' AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('quorum', 'information_schema')" \
+	" AND NOT (n.nspname ~ '^set_aside_[0-9]+$' AND EXISTS (SELECT FROM pg_catalog.pg_seclabel" \
+	"  WHERE classoid = n.tableoid AND objoid = n.oid AND provider = '" LOCAL_OBJECT_PROVIDER "'))))"
 
 const char schema_contents_query[] =
 	"SELECT pg_catalog.string_agg(name, ', ') FROM (SELECT pg_catalog.format('%I.%I', n.nspname, c.relname) AS name FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace"

@@ -189,9 +189,7 @@ $origin->sql(q{DROP TABLE own, history; DROP FUNCTION audit, bypass_insert, bypa
 $cluster->wait_applied;
 $third->stop;
 $cluster->wait_for_leader;
-$result = $origin->query('SELECT quorum.replicate_database()', timeout => 120);
-ok($result->{ok}, 'replicate_database() does not need all nodes') or diag($result->{stderr});
-like($result->{stderr}, qr/WARNING: .*could not compare .* node "n3"\nDETAIL: .*loses its own large objects/,
-	'but warns of what that node will lose');
+$origin->refuses('a node that is down is not assumed to be empty', 'SELECT quorum.replicate_database()', '55000',
+	qr/cannot compare .* node "n3".*overwrite => true/s);
 
 done_testing();

@@ -31,7 +31,7 @@ my $refused = $leader->query('SELECT quorum.replicate_database()', timeout => 60
 is($refused->{sqlstate}, '55000', 'the other nodes must be empty');
 like($refused->{stderr}, qr/Existing objects include: aside\.own/, 'what is in the way is named with its schema');
 $follower->sql("$write_here DROP SCHEMA aside CASCADE");
-$leader->sql('SELECT quorum.replicate_database()', timeout => 60);
+$leader->sql('SELECT quorum.replicate_database(overwrite => true)', timeout => 60);
 $leader->sql('ALTER TABLE t ADD w int');
 $away->start;
 QuorumCluster::wait_until('the node that was away to say what is in the way', sub { ($away->status('last_error') // '') =~ /type "colour" already exists/ });
