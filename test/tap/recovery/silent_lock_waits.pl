@@ -11,7 +11,7 @@ use WaitingSession;
 use WireClient;
 
 my $cluster = QuorumCluster->new(nodes => 2, writes => 'leader', database => 1,
-	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 200ms\n");
+	conf => "quorum.election_timeout = 10s\nquorum.lock_grace_period = 200ms\nmax_prepared_transactions = 2\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->followers;
 $leader->sql('CREATE TABLE t (id int PRIMARY KEY)');
@@ -29,6 +29,15 @@ $cluster->wait_applied;
 	is($vacuum->outcome, '00000', 'the transaction that keeps a worker from connecting is aborted');
 	$holder->send('COMMIT');
 	is($holder->outcome, '40001', 'with a serialization failure');
+
+	$apply_pid = $follower->worker_pid('apply');
+	$holder->run(q{BEGIN; SELECT FROM pg_db_role_setting; PREPARE TRANSACTION 'p'});
+	$vacuum->send('VACUUM FULL pg_db_role_setting');
+	QuorumCluster::wait_until('VACUUM to wait again',
+		sub { $vacuum->is_done || $observer->run('SELECT count(*) FROM pg_locks WHERE NOT granted') > 0 }, 60);
+	$observer->run("SELECT pg_terminate_backend($apply_pid)");
+	is($vacuum->outcome, '40001', 'if that transaction cannot be aborted, VACUUM is');
+	$holder->run(q{ROLLBACK PREPARED 'p'});
 }
 
 # A commit records its position after it has been given its turn.

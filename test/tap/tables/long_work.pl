@@ -102,11 +102,30 @@ open_gate(8);
 is($migration->outcome, '00000', 'and when the migration reaches a table that an entry is writing');
 $cluster->all_show('SELECT sum(n) FROM busy', -5, 'no write is lost');
 
+# ---- The worker waits for users only until the migration has committed, here without its server.
+my $cut_off = $replicas[1];
+my $user = WaitingSession->new($cut_off);
+begin_long_work(9, 'INSERT INTO indexed VALUES (-9); ALTER TABLE plan ADD d int');
+$cut_off->sql(q{SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE query ~ 'hold_tables' AND pid <> pg_backend_pid()});
+$user->run('BEGIN; LOCK plan IN ROW EXCLUSIVE MODE');
+open_gate(9);
+QuorumCluster::wait_until('the worker to wait for the user',
+	sub { $cut_off->sql(q{SELECT count(*) FROM pg_locks WHERE relation = 'plan'::regclass AND NOT granted}) });
+my $consensus = $cut_off->worker_pid('consensus');
+kill('STOP', $consensus);
+is($migration->outcome, '00000', 'a migration commits without a server that has fallen silent');
+kill('CONT', $consensus);
+QuorumCluster::wait_until('that server to apply it',
+	sub { $cut_off->sql(q{SET quorum.read_consistency = local; SELECT count(*) FROM pg_attribute WHERE attname = 'd'}) }, 40);
+$user->send('SELECT');
+is($user->outcome, '40001', 'whose user then gives way');
+$user->finish;
+
 # ---- A learner confirms what has taken two seconds.
 $origin->sql(sprintf q{SELECT quorum.demote_node('%s')}, $replicas[0]->name);
-begin_long_work(9, 'SELECT pg_sleep(2); INSERT INTO indexed VALUES (-9); ALTER TABLE indexed ADD c int');
+begin_long_work(10, 'SELECT pg_sleep(2); INSERT INTO indexed VALUES (-10); ALTER TABLE indexed ADD c int');
 is($replicas[0]->sqlstate(q{SET statement_timeout = '8s'; UPDATE busy SET n = 0 WHERE id = 1}), '', 'a learner goes on too');
-open_gate(9);
+open_gate(10);
 is($migration->outcome, '00000', 'and the migration commits');
 
 done_testing();
