@@ -12,6 +12,7 @@
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "tcop/utility.h"
+#include "utils/snapmgr.h"
 
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
@@ -70,7 +71,9 @@ update_record(void)
 	if (!has_run_ddl)
 		return;
 	catalog_bracket_open(&bracket); /* the triggers are this node's own */
+	PushActiveSnapshot(GetTransactionSnapshot());	/* a write of a catalog needs one, and COMMIT has none */
 	suspended_tables_follow_catalog();	/* rule 1 */
+	PopActiveSnapshot();
 	catalog_bracket_close(&bracket);
 }
 
