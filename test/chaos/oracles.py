@@ -350,6 +350,7 @@ class Oracles:
                     for row in node.attempt(f"SET quorum.read_consistency = 'local'; {query}", 5) or []:
                         print(node.name, row, file=file)
             for node in self.cluster.nodes:
-                busy = node.children(r'quorum (apply|ahead|index|copy|database)|parallel|: (app|postgres) (?!.*idle$)')
-                for pid, title in list(busy.items())[:7]:
+                busy = node.children(r'quorum (apply|ahead|index|copy|database|check|schema|keeper)|parallel'
+                                     r'|: (app|postgres|quorum_link) (?!.*(idle|(startup|authentication) waiting)$)')
+                for pid, title in list(busy.items())[:15]:
                     print(f"== {node.name} {pid} {title}\n{stack_trace('-p', pid)}", file=file)
