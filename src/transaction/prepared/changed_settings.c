@@ -38,7 +38,7 @@ print_value(struct config_generic *setting, const union config_var_val *value)
 	}
 }
 
-/* Each transaction gets its characteristics anew, and no rollback undoes setseed(). */
+/* Each transaction sets its own characteristics, and no rollback undoes setseed(). */
 static bool
 is_undone_by_rollback(const char *name)
 {
