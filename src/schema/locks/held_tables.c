@@ -215,17 +215,19 @@ watch_connection(void)
 	enable_timeout_after(CLIENT_CONNECTION_CHECK_TIMEOUT, POLL_INTERVAL_MS);
 }
 
-/* Registers the timers on the first call, and starts the one that runs until the session ends. */
+/* Starts the timer that runs until the session ends.  Any error stops it, and the origin goes on after a refused trial. */
 static void
 watch_origin(uint32 node_id)
 {
-	if (origin != 0)
-		return;
-	origin = node_id;
-	session_timer = RegisterTimeout(USER_TIMEOUT, check_session_needed);
-	enable_timeout_every(session_timer,
-						 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WATCH_INTERVAL_MS),
-						 WATCH_INTERVAL_MS);
+	if (origin == 0)
+	{
+		origin = node_id;
+		session_timer = RegisterTimeout(USER_TIMEOUT, check_session_needed);
+	}
+	if (!get_timeout_active(session_timer))
+		enable_timeout_every(session_timer,
+							 TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WATCH_INTERVAL_MS),
+							 WATCH_INTERVAL_MS);
 }
 
 /* Waits for the lock. After the grace period, the lock watcher decides about the blocking transactions. */

@@ -68,6 +68,20 @@ my @requests = lock_requests(
 	});
 is(join(' ', map { scalar(uniq(@$_)) } @requests), '1 1', 'without a second login');
 
+# The refused trial has raised an error in the session that now waits, which stops a server's timers.
+$reader->run('BEGIN; TABLE plan');
+$migration->send('ALTER TABLE plan ADD e int');
+my $waiter;
+QuorumCluster::wait_until('the migration to wait again', sub {
+	$waiter = $n3->sql(q{SELECT pid FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE locktype = 'virtualxid' AND NOT granted AND query_start < now() - interval '1 s'});
+});
+kill('TERM', $n3->worker_pid('apply'));
+ok(eval { QuorumCluster::wait_until('its end', sub { !$n3->sql("SELECT count(*) FROM pg_stat_activity WHERE pid = $waiter") }, 20); 1 },
+	'that session still ends with the apply worker, whose lock group it has joined');
+$reader->send('ROLLBACK');
+is($migration->outcome, '00000', 'and the migration commits') or diag($migration->error);
+
 # The connections of the first statement are still open when the member freezes.
 $migration->run('ALTER TABLE plan ADD c int');
 my ($frozen) = grep { $_ != $n2 && $_ != $cluster->leader } $n1, $n3;
