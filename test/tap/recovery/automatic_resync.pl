@@ -85,7 +85,7 @@ sub stop_apply
 set_resync_after('1s', $n3);
 $n3->sql('CREATE TABLE precious (id int); INSERT INTO precious VALUES (7)');
 while_n3_is_down(q{CREATE TYPE mood AS ENUM ('sad', 'glad'); CREATE TABLE person (id int PRIMARY KEY, m mood);
-	CREATE TABLE precious (id int); SELECT quorum.replicate_database()});
+	CREATE TABLE precious (id int); SELECT quorum.replicate_database(overwrite => true)});
 says($n3, qr/^automatic resync failed, .*would drop local objects: public\.precious/,
 	'no resync discards a table that was never replicated');
 is($n3->sql('TABLE precious'), '7', 'the table keeps its rows');
