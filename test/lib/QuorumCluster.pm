@@ -259,7 +259,10 @@ sub kill_together
 		my ($state, $parent) = process_state($pid);
 		$remains{$pid} = $node_of{$parent} if $state && $node_of{$parent};
 	}
-	kill('KILL', $with_children ? keys %remains : keys %node_of);
+
+	# The postmasters come last.  A child that saw its postmaster die would clean up, as no crashed process does.
+	kill('KILL', grep { !$node_of{$_} } keys %remains) if $with_children;
+	kill('KILL', keys %node_of);
 	push @{ $remains{$_}{remains} }, $_ foreach keys %remains;
 	foreach my $node (@$nodes)
 	{
