@@ -370,8 +370,8 @@ note_started(const QueryDesc *query)
 	if (may_draw && !statement_has_waited() &&
 		((values_must_rise() && plan_uses_replicated_sequence(plan)) || insert_lacks_wait(plan)))
 		wait_before_writing();
-	if (may_draw && (local_effects_sequence_calls() & SEQUENCE_CALL_NEXTVAL) != 0 && values_must_rise())
-		sequence_order_refuse_unowned(plan);
+	if ((local_effects_sequence_calls() & SEQUENCE_CALL_NEXTVAL) != 0 && values_must_rise())
+		sequence_order_note_targets(plan);
 	sequence_order_note_start(may_draw);
 	if (!advisory_locks_may_be_held())
 		return;

@@ -140,6 +140,25 @@ is(outcome($_, 'COMMIT'), '00000', 'sessions of one server do not conflict') for
 $_->sql('CREATE SEQUENCE free') foreach $cluster->nodes;
 my $numbered = q{INSERT INTO booking (show) VALUES (nextval('free')) RETURNING show};
 $n1->refuses('a sequence of no table', $numbered, '0A000', qr/values of local sequence "free"/);
+$n1->sql(q{CREATE SEQUENCE later START 1000; CREATE TABLE numbered (id int PRIMARY KEY, number int);
+	CREATE FUNCTION give_number() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.number := nextval(''free''); RETURN NEW; END';
+	CREATE TRIGGER give_number BEFORE INSERT ON numbered FOR EACH ROW EXECUTE FUNCTION give_number();
+	SELECT quorum.replicate('numbered')});
+$n1->sql('INSERT INTO booking DEFAULT VALUES');
+my $for_local_row = q{INSERT INTO own VALUES (nextval('free'))};
+foreach my $case (
+	[ 'in a trigger', 'INSERT INTO numbered VALUES (1)' ],
+	[ 'in an earlier statement', q{BEGIN; SELECT nextval('free') \gset
+		INSERT INTO booking (show) VALUES (:nextval); COMMIT} ],
+	[ 'by a computed name', q{UPDATE booking SET show = nextval('free'::text)} ],
+	[ 'with another start', q{INSERT INTO booking (show) VALUES (nextval('later'))} ],
+	[ 'also for a local table', "BEGIN; $for_local_row; $numbered; COMMIT" ])
+{
+	$n1->refuses("the same $case->[0]", $case->[1], '0A000', qr/values of local sequence/);
+}
+is(outcome($one, "BEGIN; $for_local_row; INSERT INTO booking DEFAULT VALUES; COMMIT"), '00000', 'but it may feed a local table');
+is(outcome($one, q{BEGIN; CREATE SEQUENCE scratch; UPDATE booking SET show = nextval('scratch'); DROP SEQUENCE scratch; COMMIT}),
+	'00000', 'and a migration may number rows with one that it drops');
 $n1->sql('ALTER SEQUENCE free OWNED BY booking.show');
 my @shared = map { $_->sql($numbered) } $n1, $n2, $n1;
 ok($shared[0] < $shared[1] && $shared[1] < $shared[2], 'once a column owns it, the servers share it');

@@ -28,8 +28,9 @@
  * transaction, which has committed by rule 4, and so the same argument covers it.  For a cycling
  * sequence "past" means nothing, so its entries set the other nodes to exactly their position.
  *
- * A sequence that belongs to no table is each node's own.  A statement is refused if it draws from one and
- * writes a marked table.  Nothing shows where a value goes that an earlier statement has drawn.
+ * A sequence that belongs to no table is each node's own, and nothing shows where its values go.  So a
+ * transaction that has drawn from one cannot insert or update marked rows, unless the statements that name
+ * the sequence write local tables only.  A value from an earlier transaction is like any other constant.
  *
  * Any release applies and certifies these entries, but a member that runs 1.5 follows no rule itself.
  *
@@ -38,6 +39,7 @@
 #include "postgres.h"
 
 #include "access/relation.h"
+#include "catalog/namespace.h"
 #include "commands/sequence.h"
 #include "common/hashfn.h"
 #include "optimizer/optimizer.h"
@@ -74,6 +76,14 @@ static bool base_is_final = false;
 /* Rule 4: relations from which a transaction may have drawn without committing, in TopMemoryContext. */
 static List *uncertified = NIL;
 static bool is_certifying = false;	/* the list is that of the transaction that is committing */
+
+/* The sequences of no table that a transaction's writing statements have named.  The lists are in commit_memory(). */
+typedef struct NamedSequences
+{
+	LocalTransactionId transaction;
+	List	   *for_local;
+	List	   *for_marked;
+} NamedSequences;
 
 /* ---- rule 2 ---- */
 
@@ -131,26 +141,66 @@ sequence_order_note_parsed(const ParseState *state, Query *query)
 
 /* ---- sequences of no table ---- */
 
-/* One with another start or increment may have been given different values on each node. */
-void
-sequence_order_refuse_unowned(const PlannedStmt *plan)
+static NamedSequences *
+named_sequences(void)
 {
-	Oid			table = InvalidOid;
-	FormData_pg_sequence definition;
+	static NamedSequences named;
+
+	if (named.transaction != LOCAL_XID(MyProc))
+		named = (NamedSequences) {.transaction = LOCAL_XID(MyProc)};
+	return &named;
+}
+
+void
+sequence_order_note_targets(const PlannedStmt *plan)
+{
+	NamedSequences *named = named_sequences();
+	List	  **sequences = NULL;
 	ListCell   *cell;
 
 	foreach_result_relation(index, plan)
-		if (relation_is_marked(rt_fetch(index, plan->rtable)->relid))
-			table = rt_fetch(index, plan->rtable)->relid;
-	foreach(cell, OidIsValid(table) && log_format_in_force() >= LOG_FORMAT_SHARED_RULES ? plan->relationOids : NIL)
-		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_SEQUENCE && sequence_scope(lfirst_oid(cell)) == SEQUENCE_UNDECLARED &&
-			sequence_definition(lfirst_oid(cell), &definition) && definition.seqstart == 1 && definition.seqincrement == 1)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("cannot write replicated table \"%s\" with values of local sequence \"%s\"",
-							get_rel_name(table), get_rel_name(lfirst_oid(cell))),
-					 errdetail("The sequence belongs to no table, so each node would generate the same values."),
-					 errhint("Name its column with ALTER SEQUENCE ... OWNED BY, or use the sequence in the column's default.")));
+		if (sequences != &named->for_marked)
+			sequences = relation_is_marked(rt_fetch(index, plan->rtable)->relid) ? &named->for_marked : &named->for_local;
+	foreach(cell, sequences != NULL ? plan->relationOids : NIL)
+		if (get_rel_relkind(lfirst_oid(cell)) == RELKIND_SEQUENCE && sequence_scope(lfirst_oid(cell)) == SEQUENCE_UNDECLARED)
+		{
+			MemoryContext old_context = MemoryContextSwitchTo(commit_memory());
+
+			*sequences = list_append_unique_oid(*sequences, lfirst_oid(cell));
+			MemoryContextSwitchTo(old_context);
+		}
+}
+
+/* Returns a user's marked table to which this transaction has given new values, or InvalidOid. */
+static Oid
+filled_marked_table(void)
+{
+	FOREACH_WRITTEN(written)
+		if ((written->tuples_inserted > 0 || written->tuples_updated > 0) && relation_is_marked(written_relid(written)) &&
+			get_rel_namespace(written_relid(written)) != get_namespace_oid("quorum", false))
+			return written_relid(written);
+	return InvalidOid;
+}
+
+void
+sequence_order_check_unowned(const FormData_pg_sequence *definition)
+{
+	const NamedSequences *named = named_sequences();
+	Oid			sequence = definition->seqrelid;
+	Oid			table;
+
+	/* One with another increment may have been interleaved by hand. */
+	if (definition->seqincrement != 1 || !interleaving_is_in_force() || log_format_in_force() < LOG_FORMAT_SHARED_RULES ||
+		(list_member_oid(named->for_local, sequence) && !list_member_oid(named->for_marked, sequence)))
+		return;
+	table = filled_marked_table();
+	if (OidIsValid(table))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot write replicated table \"%s\" with values of local sequence \"%s\"",
+						get_rel_name(table), get_rel_name(sequence)),
+				 errdetail("The sequence belongs to no table, so each node would generate the same values."),
+				 errhint("Name its column, in a replicated or a local table, with ALTER SEQUENCE ... OWNED BY.")));
 }
 
 /* ---- rules 3 and 4 ---- */

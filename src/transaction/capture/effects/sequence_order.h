@@ -19,8 +19,11 @@ extern bool plan_uses_replicated_sequence(const PlannedStmt *plan);
 /* After parse analysis: makes PL/pgSQL run an expression that names a replicated sequence as a query. */
 extern void sequence_order_note_parsed(const ParseState *state, Query *query);
 
-/* For a plan that may call nextval(): raises 0A000 if it writes a marked table, and names a sequence of no table. */
-extern void sequence_order_refuse_unowned(const PlannedStmt *plan);
+/* For a plan that may call nextval(): notes the sequences of no table, and what kind of table it writes. */
+extern void sequence_order_note_targets(const PlannedStmt *plan);
+
+/* At COMMIT, for a sequence of no table that the transaction has used.  Raises 0A000 if it may have fed a marked table. */
+extern void sequence_order_check_unowned(const FormData_pg_sequence *definition);
 
 /* Before any statement or call of nextval().  may_draw: the caller has a reason to expect a new value. */
 extern void sequence_order_note_start(bool may_draw);
