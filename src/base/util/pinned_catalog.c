@@ -20,6 +20,7 @@
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
@@ -27,6 +28,7 @@
 
 #include "base/util/compat.h"
 #include "base/util/fixed_settings.h"
+#include "base/util/internal_query.h"
 #include "base/util/kept_files.h"
 #include "base/util/pinned_catalog.h"
 
@@ -198,6 +200,25 @@ pinned_catalog_check_files(void)
 	systable_endscan(scan);
 	UnregisterSnapshot(current);
 	table_close(classes, AccessShareLock);
+}
+
+void
+pinned_catalog_report_rewritten(Oid relid)
+{
+	pinned_catalog_report_change(psprintf("Table \"%s.%s\" was truncated, rewritten or dropped.",
+										  get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
+}
+
+void
+pinned_catalog_check_own_files(void)
+{
+	ListCell   *cell;
+
+	pinned_catalog_check_files();
+	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class"
+									   " WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r'", 0, NULL, NULL))
+		if (!pinned_file_is_readable(atooid(lfirst(cell))))
+			pinned_catalog_report_rewritten(atooid(lfirst(cell)));
 }
 
 static bool

@@ -61,6 +61,12 @@ extern bool pinned_file_is_readable(Oid relid);
 /* The same for the system catalogs themselves, which VACUUM FULL rewrites.  Raises 40001. */
 extern void pinned_catalog_check_files(void);
 
+/* That, and the same for the extension's tables, such as the list of replicated tables. */
+extern void pinned_catalog_check_own_files(void);
+
+/* Raises 40001, for a table whose file is no longer the snapshot's. */
+pg_noreturn extern void pinned_catalog_report_rewritten(Oid relid);
+
 /* Was a row of this catalog inserted, updated or deleted after the snapshot was taken? */
 extern bool pinned_catalog_has_changed(Oid catalog_id);
 

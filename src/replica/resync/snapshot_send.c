@@ -217,25 +217,6 @@ send_spool(FrameStream *stream)
 
 /* ---- what is sent ---- */
 
-void
-send_report_rewritten(Oid relid)
-{
-	pinned_catalog_report_change(psprintf("Table \"%s.%s\" was truncated, rewritten or dropped.",
-										  get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid)));
-}
-
-void
-send_check_own_files(void)
-{
-	ListCell   *cell;
-
-	pinned_catalog_check_files();
-	foreach(cell, internal_query_texts("SELECT oid FROM pg_catalog.pg_class"
-									   " WHERE relnamespace = 'quorum'::regnamespace AND relkind = 'r'", 0, NULL, NULL))
-		if (!pinned_file_is_readable(atooid(lfirst(cell))))
-			send_report_rewritten(atooid(lfirst(cell)));
-}
-
 static void
 read_table_row(SentTable *table, const SqlResult *rows, int row)
 {
@@ -457,12 +438,12 @@ send_everything(Sender *sender)
 {
 	StringInfoData frame;
 
-	send_check_own_files();		/* reading a replaced file could fail as if it were damaged */
+	pinned_catalog_check_own_files();		/* reading a replaced file could fail as if it were damaged */
 	list_tables(sender);
 	for (int i = 0; i < sender->table_count; i++)
 		check_table(sender, &sender->tables[i]);
 	order_tables(sender);
-	send_check_own_files();
+	pinned_catalog_check_own_files();
 	send_stream_begin(&sender->stream);
 	send_begin(sender);
 	if (own_database_tag() == 0)
@@ -475,7 +456,7 @@ send_everything(Sender *sender)
 	if (own_database_tag() == 0)
 		xid_floor_put_in_copy(&frame);
 	named_sequences_put_all(&frame, pg_atomic_read_u32(&LeaderTermShmem->writes) != WRITES_LEADER);
-	send_check_own_files();
+	pinned_catalog_check_own_files();
 	send_frame(&sender->stream, &frame);
 	send_stream_end();
 }

@@ -45,12 +45,6 @@ typedef struct FrameStream
 /* Errors unless this node may give its tables away, and the transaction has one snapshot and writes nothing.  Fills in *identity, and pins the catalogs. */
 extern void send_check_request(NodeIdentity *identity, const char *procedure);
 
-/* Raises 40001 if a catalog or one of the extension's tables was rewritten after the snapshot. */
-extern void send_check_own_files(void);
-
-/* Raises 40001, for a table whose file is no longer the snapshot's. */
-pg_noreturn extern void send_report_rewritten(Oid relid);
-
 /* COPY OUT begins, and ends. */
 extern void send_stream_begin(FrameStream *stream);
 extern void send_stream_end(void);

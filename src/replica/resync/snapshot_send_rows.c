@@ -50,7 +50,7 @@ find_sent_table(int64 table_id, bool has_snapshot_of_copy)
 	const ReplicatedTable *table = replicated_table_by_id((uint64) table_id);
 
 	if (table == NULL && has_snapshot_of_copy)
-		send_check_own_files(); /* the list of tables reads as empty once it has been rewritten */
+		pinned_catalog_check_own_files(); /* the list of tables reads as empty once it has been rewritten */
 	if (table == NULL || !has_snapshot_of_copy)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -95,7 +95,7 @@ visit_rows(RowSearch *search, TableRowVisitor visitor)
 	search->relation = search->stream->relation;
 	if (!table_rows_visit_by(send_scan_visit, search->stream, search->relation, pinned_snapshot,
 							 search->bucket_count, visitor, search))
-		send_report_rewritten(search->relid);
+		pinned_catalog_report_rewritten(search->relid);
 	send_scan_end(search->stream);
 }
 
@@ -273,7 +273,7 @@ quorum_send_rows(PG_FUNCTION_ARGS)
 	{
 		send_stream_begin(&stream);
 		if (!send_all_rows(&stream, search.relid, &search.rows_sent))
-			send_report_rewritten(search.relid);
+			pinned_catalog_report_rewritten(search.relid);
 	}
 	send_table_end(&stream, search.relid, search.rows_sent);
 	send_stream_end();

@@ -72,7 +72,7 @@ quorum_schema_scripts(PG_FUNCTION_ARGS)
 
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	}
-	send_check_own_files();
+	pinned_catalog_check_own_files();
 	check_table_flags();
 	return (Datum) 0;
 }

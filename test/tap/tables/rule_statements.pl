@@ -7,6 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../lib";
 use QuorumCluster;
 use Test::More;
+use WaitingSession;
 
 my $cluster = QuorumCluster->new(nodes => 2, setup => 'tables', conf => "fsync = off\n");
 $cluster->wait_for_newest_log_format;
@@ -222,6 +223,14 @@ is($follower->sql(q{SELECT has_any_column_privilege('clerk', 'letter', 'SELECT, 
 $leader->refuses('a local table has none to align', q{SELECT quorum.align_rules('own')}, '42809', qr/not a marked table/);
 $leader->sql("$local ALTER DOMAIN cents SET DEFAULT 1");
 ok($leader->poll_query_until('postgres', $reported, 'type public.cents (default)'), 'a domain that differs is reported');
+
+# The leader's side of that comparison, which would find no marked table in the file that its snapshot names.
+my $comparison = WaitingSession->new($leader);
+$comparison->run(q{SET application_name = 'pg_quorum schema check'; BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1});
+$leader->sql('VACUUM FULL quorum.replicated_table');
+$comparison->send(q{SELECT count(*) FROM quorum.definition_lines('', '*', 0)});
+is($comparison->outcome, '40001', 'a comparison is postponed if the list of tables is rewritten meanwhile');
+$comparison->finish;
 $follower->sql("$local ALTER DOMAIN cents SET DEFAULT 1");
 
 done_testing();
