@@ -164,7 +164,7 @@ columns_of(Relation table, bool only_unique)
 	return columns;
 }
 
-/* The whole row, and each unique key that has no nulls and shares no column with the referenced one. */
+/* The whole row, and then each unique key that shares no column with the referenced one. */
 static List *
 identities_of(Relation table, const List *key)
 {
@@ -182,8 +182,7 @@ identities_of(Relation table, const List *key)
 		{
 			AttrNumber	column = index->rd_index->indkey.values[i];
 
-			identifies = column > 0 && TupleDescAttr(RelationGetDescr(table), column - 1)->attnotnull &&
-				!list_member_int(key, column);
+			identifies = column > 0 && !list_member_int(key, column);
 			columns = lappend_int(columns, column);
 		}
 		index_close(index, AccessShareLock);
@@ -421,13 +420,29 @@ compare_with_table(References *old, ReferenceChanges *changes)
 /* ---- the new rows of an older copy ---- */
 
 static bool
+has_null(TupleTableSlot *slot, const List *columns)
+{
+	ListCell   *cell;
+
+	foreach(cell, columns)
+		if (TupleDescAttr(slot->tts_tupleDescriptor, lfirst_int(cell) - 1)->attisdropped || slot_attisnull(slot, lfirst_int(cell)))
+			return true;
+	return false;
+}
+
+static bool
 is_same_row(const References *old, TupleTableSlot *slot)
 {
 	const uint64 *hashes = old_hashes_of(old, slot);
 
 	for (int i = 0; hashes != NULL && i < list_length(old->identities); i++)
-		if (hashes[OF_COLUMNS + i] == hash_key(slot, list_nth(old->identities, i)))
+	{
+		const List *columns = list_nth(old->identities, i);
+
+		/* The first is the whole row.  A unique key with a null identifies nothing, since many rows can have it. */
+		if (hashes[OF_COLUMNS + i] == hash_key(slot, columns) && (i == 0 || !has_null(slot, columns)))
 			return true;
+	}
 	return false;
 }
 

@@ -15,14 +15,14 @@ my $leader = $cluster->wait_for_leader;
 my ($other, $away) = $cluster->followers;
 $leader->sql(q{
 	CREATE TABLE users (name text PRIMARY KEY, person text);
-	CREATE TABLE plan (id int PRIMARY KEY, code text NOT NULL UNIQUE, price int);
+	CREATE TABLE plan (id int PRIMARY KEY, code text UNIQUE, price int);
 	CREATE TABLE team (name text PRIMARY KEY, founder text, active bool); INSERT INTO team VALUES ('red', 'old', true);
 	CREATE TABLE filler (id int PRIMARY KEY, t text); ALTER TABLE filler ALTER t SET STORAGE EXTERNAL;
-	INSERT INTO users SELECT unnest('{ada, bob, cy, dee, eve}'::text[]), 'old'; INSERT INTO plan VALUES (1, 'free', 0);
+	INSERT INTO users SELECT unnest('{ada, bob, cy, dee, eve}'::text[]), 'old'; INSERT INTO plan VALUES (1, 'free', 0), (2, NULL, 0);
 	SELECT quorum.replicate_tables('{users, plan, team, filler}')});
 $cluster->wait_applied;
 $away->sql(q{
-	CREATE TABLE account (plan int REFERENCES plan); INSERT INTO account VALUES (1);
+	CREATE TABLE account (plan int REFERENCES plan); INSERT INTO account VALUES (1), (2);
 	CREATE TABLE wiki (team text REFERENCES team ON DELETE CASCADE); INSERT INTO wiki VALUES ('red');
 	CREATE TABLE api_key (owner text REFERENCES users ON DELETE CASCADE); INSERT INTO api_key SELECT name FROM users;
 	SET session_replication_role = replica; INSERT INTO api_key VALUES ('orphan')});
@@ -44,7 +44,7 @@ $_->restart foreach $leader, $other;
 $cluster->wait_for_leader;
 $away->start;
 
-my $PROBLEM = q{SELECT problem FROM quorum.problems WHERE detail ~ 'api_key|wiki' AND problem = };
+my $PROBLEM = q{SELECT problem FROM quorum.problems WHERE detail ~ 'api_key|wiki|account' AND problem = };
 ok($away->poll_query_until('postgres', "$PROBLEM 'local_object_blocks'", 'local_object_blocks'), 'the node waits, and says so');
 is($away->sql(q{SET quorum.read_consistency = local; SELECT count(*) FROM users WHERE person = 'new'}), 0, 'with its old rows');
 my ($shown) = slurp_file($away->logfile) =~ /"api_key_owner_fkey" whose rows have changed: 3, among them (.*)\./;
@@ -53,7 +53,8 @@ is(join(' ', sort split /, /, $shown), '(ada) (cy) (orphan)',
 like(slurp_file($away->logfile), qr/"wiki_team_fkey" whose rows have changed: 1, among them \(red\)/,
 	'and those of another table, whose rows differed only in a column that is dropped');
 $away->refuses('a plain request', 'SELECT quorum.resync()', '23503', qr/keep_references => true/);
-unlike(slurp_file($away->logfile), qr/account_plan_fkey/, 'a second unique key shows that a changed row is the same');
+like(slurp_file($away->logfile), qr/"account_plan_fkey" whose rows have changed: 1, among them \(2\)/,
+	'a second unique key shows that a changed row is the same, unless it is null');
 
 $away->sql(q{DELETE FROM api_key WHERE owner IN ('ada', 'orphan'); DELETE FROM wiki});
 $away->sql('SELECT quorum.resync(keep_references => true)');
