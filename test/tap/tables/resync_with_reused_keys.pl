@@ -61,6 +61,10 @@ $away->sql('SELECT quorum.resync(keep_references => true)');
 $cluster->wait_applied;
 is($away->sql(q{SELECT string_agg(concat_ws(' ', owner, person), ', ' ORDER BY owner) FROM api_key LEFT JOIN users ON name = owner}),
 	'bob, cy renamed, dee old, eve old', "the operator's word lets it go on, and it deletes no local row");
+
+# The leader's last report of the node may be from before the resync.  That has an orphan too, and counts as absent.
+QuorumCluster::wait_until('the leader to see the node again', sub {
+	$leader->sql('SELECT bool_and(role IS NOT NULL AND trouble IS NULL AND last_error IS NULL) FROM quorum.nodes') eq 't' });
 ok($leader->poll_query_until('postgres', "$PROBLEM 'orphaned_rows'", 'orphaned_rows'), 'the orphans are reported');
 $leader->refuses('their key', q{INSERT INTO users VALUES ('bob', 'new')}, '23503', qr/orphaned rows/);
 
