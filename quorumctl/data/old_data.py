@@ -3,7 +3,7 @@
 import re
 import struct
 from pathlib import Path
-from typing import Optional
+from typing import Any, Optional
 
 from ..base.db import Connection
 from ..base.errors import Failure, Refused
@@ -103,15 +103,20 @@ def _in_clone_of(donor: Connection, local: Connection) -> list[int]:
         role[0] for role in local.run("SELECT oid, rolname FROM pg_roles WHERE NOT rolcanlogin") if role in roles]
 
 
+def _lines(rows: list[tuple[Any, ...]]) -> list[str]:
+    """An object that is dropped during the query has no name."""
+    return [line for line, in rows if line]
+
+
 def _in_open_database(local: Connection, keeps_unlogged_rows: bool, in_clone: list[int],
                       is_automatic: bool) -> list[str]:
     if not clusters.has_extension(local):  # the node has stopped just after it created this database
         return ["tables"] if local.value(other_databases.OWN_TABLES) else []
-    return [line for line, in local.run(IRREPLACEABLE, keeps_unlogged_rows, in_clone, *[is_automatic] * 4)]
+    return _lines(local.run(IRREPLACEABLE, keeps_unlogged_rows, in_clone, *[is_automatic] * 4))
 
 
 def _in_closed_database(local: Connection, oid: int) -> list[str]:
-    return [line for line, in local.run("SELECT quorum.local_data(%s)", oid) if line]
+    return _lines(local.run("SELECT quorum.local_data(%s)", oid))
 
 
 def only_here(server: Server, local: Connection, requested_in: Optional[clusters.Cluster] = None,
@@ -132,7 +137,7 @@ def only_here(server: Server, local: Connection, requested_in: Optional[clusters
     found = [f"database {name}" for name in other_databases.names(server, local, local.database, are_to_be_deleted=True)
              if name not in copies]
     if state == "off" and not is_automatic:
-        found += [line for line, in local.run(UNLABELED)]
+        found += _lines(local.run(UNLABELED))
     elif is_independent or is_automatic and state != "complete" and not clusters.is_witness(local):
         found.append(f"the parts of database {local.database} that are not replicated")
     keeps_unlogged_rows = local.value("SELECT writes FROM quorum.write_mode") != "leader"

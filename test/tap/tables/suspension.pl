@@ -137,6 +137,9 @@ $n2->sql(qq{$local CREATE UNIQUE INDEX team_pkey_ccnew ON team (id);
 $n2->sql('REINDEX TABLE team');
 is($n2->sql(q{SELECT count(*) FROM pg_index WHERE indrelid = 'team'::regclass AND indisvalid}), 1, 'REINDEX leaves a leftover invalid');
 
+is(join(' ', $cluster->on_each('SELECT count(*) FROM quorum.unreplicated_objects WHERE object IS NULL')), '0 0 0',
+	'no label outlives the triggers of a suspension');
+
 # ---- and of a default only
 my $default = 'ALTER TABLE team ALTER price SET DEFAULT 7';
 upgrade($default, $n1, $n2);
