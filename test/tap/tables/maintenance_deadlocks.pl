@@ -59,5 +59,22 @@ is($reindex->outcome, '00000', 'and REINDEX finishes');
 $cluster->all_show('TABLE t', 1, 'the entry is applied');
 unlike(slurp_file($node->logfile), qr/deadlock detected/, 'apply has found no deadlock');
 
-$_->finish foreach $reindex, $client;
+# After giving way, apply shows an error until its retry has succeeded.  The server is not absent meanwhile (P27).
+$node->sql($_) foreach 'CREATE TABLE own (id int REFERENCES u); INSERT INTO own VALUES (1)',
+  q{ALTER SYSTEM SET quorum.lock_grace_period = '10min'}, 'SELECT pg_reload_conf()';
+QuorumCluster::wait_until('the setting', sub { $node->sql('SHOW quorum.lock_grace_period') eq '10min' });
+$cluster->wait_applied;
+$client->run('BEGIN; LOCK t IN SHARE MODE');
+$writer->sql('INSERT INTO t VALUES (2)');
+wait_until_blocked($apply);
+kill('INT', $apply);
+QuorumCluster::wait_until('the writer to see the error', sub {
+	$writer->sql(q{SELECT count(*) FROM quorum.nodes WHERE last_error IS NOT NULL AND blocked_by IS NOT NULL AND lag_time > '3s'}) });
+my $deletion = WaitingSession->new($writer);
+$deletion->send('DELETE FROM u');
+$deletion->wait_until_waiting_or_done;
+$client->run('COMMIT');
+is($deletion->outcome, '23503', 'a server that retries an entry still confirms the deletion of a key');
+
+$_->finish foreach $reindex, $client, $deletion;
 done_testing();
