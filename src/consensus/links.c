@@ -11,6 +11,7 @@
 
 #include "utils/memutils.h"
 
+#include "base/util/random_number.h"
 #include "consensus/claim_queue.h"
 #include "consensus/claims.h"
 #include "consensus/reports.h"
@@ -244,8 +245,7 @@ links_open(const IdentityFile *identity)
 
 	strlcpy(self.node_name, identity->node_name, NAMEDATALEN);
 	generation_to_text(&worker.config.generation, self.generation);
-	if (!pg_strong_random(&self.start_nonce, sizeof(self.start_nonce)))
-		ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate a random number")));
+	self.start_nonce = random_number();
 	transport_init(&self, &callbacks);
 	members_connect_peers();
 }

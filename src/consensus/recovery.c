@@ -27,6 +27,7 @@
 
 #include "base/node/acceptor_mark.h"
 #include "base/node/former_member.h"
+#include "base/util/random_number.h"
 #include "consensus/log_state_store.h"
 #include "consensus/reports.h"
 #include "consensus/transport/transport.h"
@@ -247,8 +248,7 @@ recovery_run(const IdentityFile *identity)
 
 	if (!journal_exists(QUORUM_DIRECTORY))
 	{
-		if (!pg_strong_random(&expected.journal_incarnation, sizeof(uint64)))
-			ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate a random number")));
+		expected.journal_incarnation = random_number();
 		journal_create(QUORUM_DIRECTORY, &expected);
 	}
 	first_state_make(identity);

@@ -51,7 +51,7 @@ refuse_old_tables(PeerConnection *leader)
 	for (int i = 0; i < tables->row_count; i++)
 	{
 		char	  **row = tables->rows[i];
-		Oid			relid = get_relname_relid(row[2], get_namespace_oid(row[1], true));
+		Oid			relid = relation_in_schema(row[1], row[2]);
 
 		/* If the table is still marked or suspended here, the log or the resync finds what it has missed. */
 		if (!OidIsValid(relid) || relation_is_marked_or_suspended(relid) ||

@@ -41,6 +41,7 @@
 #include "base/catalog/suspended_tables.h"
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/former_member.h"
+#include "base/node/identity.h"
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
@@ -175,7 +176,7 @@ describe_departure(bool is_rejoining)
 		foreach(cell, earlier->tables)
 			record->has_whole_databases |= get_rel_name(lfirst_oid(cell)) == NULL;
 	}
-	else if (record->tables == NIL && !has_identity_file())
+	else if (record->tables == NIL && !identity_exists())
 	{
 		/* Released, or gone since before release 1.4: the rejoin may replace the rows of any table. */
 		record->has_whole_databases = true;
@@ -376,7 +377,7 @@ end_service_tables(void)
 static bool
 has_something_to_leave(void)
 {
-	return shmem_node_id() != 0 || has_identity_file() || database_has_remains() || copy_is_unfinished();
+	return shmem_node_id() != 0 || identity_exists() || database_has_remains() || copy_is_unfinished();
 }
 
 static void
@@ -394,7 +395,7 @@ leave(bool force, bool to_rejoin)
 	lock_membership();
 	shmem_get_status(status);
 	commits_in_doubt_settle_with_members(status);
-	had_journal = has_identity_file();
+	had_journal = identity_exists();
 	if (to_rejoin)
 		record = describe_departure(true);
 	else if (had_journal)
@@ -450,7 +451,7 @@ leave_as_physical_copy(bool keeps_journal)
 	shmem_get_identity(&identity);
 	writer_outlive_change();
 	lock_membership();
-	if (has_identity_file())
+	if (identity_exists())
 		set_journal_aside(&identity, keeps_journal, NULL);
 	restart_workers();
 }
@@ -489,7 +490,7 @@ quorum_release_server(PG_FUNCTION_ARGS)
 {
 	require_shared_state();
 	lock_membership();
-	if (has_identity_file() || database_has_remains())
+	if (identity_exists() || database_has_remains())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this server has not left its cluster"),

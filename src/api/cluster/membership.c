@@ -38,6 +38,7 @@
 #include "base/node/shmem.h"
 #include "base/node/workers.h"
 #include "base/util/internal_query.h"
+#include "base/util/random_number.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
 #include "ipc/proposals/leader_term.h"
@@ -149,13 +150,8 @@ draw_cluster_id(void)
 	uint64		cluster_id;
 
 	do
-	{
-		if (!pg_strong_random(&cluster_id, sizeof(cluster_id)))
-			ereport(ERROR,
-					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not generate a random number for the cluster")));
-		cluster_id &= PG_INT64_MAX;
-	} while (cluster_id == 0);
+		cluster_id = random_number() & PG_INT64_MAX;
+	while (cluster_id == 0);
 	return cluster_id;
 }
 

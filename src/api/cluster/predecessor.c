@@ -23,6 +23,7 @@
 #include "api/cluster/predecessor.h"
 #include "base/catalog/lineage.h"
 #include "base/node/config.h"
+#include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
 #include "base/util/wait.h"
@@ -118,7 +119,7 @@ predecessor_is_replaced(PeerConnection *leader, const char *name, const char *co
 
 	/* Node IDs mean nothing in another cluster or generation, so this comes first. */
 	(void) physical_copy_check_lineage(leader);
-	if (!has_identity_file())
+	if (!identity_exists())
 		return false;
 	writer_await_start();
 	shmem_get_identity(&identity);
@@ -166,7 +167,7 @@ predecessor_prepare(PeerConnection *leader, const char *name)
 	 * An interrupted call may have set the files aside without restarting the workers.  The journal is
 	 * deleted only if its node is no member any more, since it would pile up with each switchover.
 	 */
-	if (has_identity_file() || identity.node_id != 0 || turn_is_initialised())
+	if (identity_exists() || identity.node_id != 0 || turn_is_initialised())
 		leave_as_physical_copy(identity.node_id == 0 || member == NULL ||
 							   strtoul(member[0], NULL, 10) == identity.node_id);
 }

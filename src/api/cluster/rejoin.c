@@ -159,7 +159,7 @@ missed_renames(PeerConnection *leader)
 		char	  **row = tables->rows[i];
 		const ReplicatedTable *here = replicated_table_by_id((uint64) strtoi64(row[0], NULL, 10));
 		Oid			relid = here != NULL ? here->relid : InvalidOid;
-		Oid			namesake = get_relname_relid(row[2], get_namespace_oid(row[1], true));
+		Oid			namesake = relation_in_schema(row[1], row[2]);
 		const char *schema = quote_identifier(row[1]);
 
 		if (namesake == relid || get_rel_name(relid) == NULL || !relation_is_marked(relid))

@@ -122,51 +122,15 @@ check_not_replicated(Relation relation, uint32 own_node_id)
 				 errhint("Call quorum.replicate() on the node that has all of its rows.")));
 }
 
-#define ADD_CONSTRAINT "ALTER TABLE ONLY "
-
-/* The statements of quorum.table_definition() but those. */
-static char *
-without_foreign_keys(const char *definition)
-{
-	StringInfoData rest;
-
-	initStringInfo(&rest);
-	while (*definition != '\0')
-	{
-		const char *end = strstr(definition, ";\n");
-		int			length = (int) (end != NULL ? end + 2 - definition : strlen(definition));
-		char	   *statement = pnstrdup(definition, length);
-
-		if (strncmp(statement, ADD_CONSTRAINT, strlen(ADD_CONSTRAINT)) != 0 || strstr(statement, " FOREIGN KEY (") == NULL)
-			appendStringInfoString(&rest, statement);
-		definition += length;
-	}
-	return rest.data;
-}
-
-/* NULL: the peer can take the table. */
-static char *
-ask_why_not(PeerConnection *peer, const char **parameters)
-{
-	PeerResult *answer = peer_query(peer, "SELECT quorum.check_replicate($1, $2, $3, $4)", 4, parameters);
-
-	return answer->row_count > 0 ? answer->rows[0][0] : NULL;
-}
-
 /* Asks a member about a table that is marked by itself.  What the table needs there stays as it is until it has been made. */
 static void
 check_member(const PeerCall *node, Relation relation, const char *definition)
 {
 	const char *parameters[] = {get_namespace_name(RelationGetNamespace(relation)), RelationGetRelationName(relation),
 		table_shape(RelationGetRelid(relation)), definition};
-	char	   *why_not = ask_why_not(node->peer, parameters);
+	PeerResult *answer = peer_query(node->peer, "SELECT quorum.check_replicate($1, $2, $3, $4)", 4, parameters);
+	char	   *why_not = answer->row_count > 0 ? answer->rows[0][0] : NULL;
 
-	if (why_not != NULL && capture_makes_table())
-	{
-		/* It may refer to a table that this transaction has begun to replicate before: the others get both at its commit. */
-		parameters[3] = without_foreign_keys(definition);
-		why_not = ask_why_not(node->peer, parameters);
-	}
 	if (why_not != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -20,6 +20,7 @@
 #include "base/catalog/extension_version.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
+#include "base/node/identity.h"
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/internal_query.h"
@@ -309,7 +310,7 @@ quorum_resume_tables(PG_FUNCTION_ARGS)
 				 errmsg("argument of quorum.resume_tables() must not be null")));
 	marking.overwrite = PG_GETARG_BOOL(0);
 	require_shared_state();
-	if (!has_identity_file() && !replicated_or_suspended_tables_exist() && extension_age() == EXTENSION_CURRENT)
+	if (!identity_exists() && !replicated_or_suspended_tables_exist() && extension_age() == EXTENSION_CURRENT)
 	{
 		confirm_upgrade_for_join();
 		PG_RETURN_VOID();

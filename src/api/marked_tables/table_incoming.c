@@ -13,9 +13,7 @@
  */
 #include "postgres.h"
 
-#include "access/heapam.h"
 #include "access/relation.h"
-#include "access/tableam.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "commands/sequence.h"
@@ -28,7 +26,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/resowner.h"
-#include "utils/snapmgr.h"
 
 #include "api/marked_tables/table_check.h"
 #include "api/marked_tables/table_needs.h"
@@ -38,6 +35,8 @@
 #include "base/util/compat.h"
 #include "base/util/internal_identity.h"
 #include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
+#include "log/rows/table_rows.h"
 #include "log/sequences/sequences.h"
 #include "tables/definitions/defined_table.h"
 #include "tables/definitions/table_conform.h"
@@ -50,21 +49,6 @@
 
 PG_FUNCTION_INFO_V1(quorum_check_replicate);
 PG_FUNCTION_INFO_V1(quorum_hold_definition);
-
-/* Straight from the heap: row-level security and missing privileges must not make it look empty. */
-static bool
-holds_rows(Relation relation)
-{
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	TableScanDesc scan = begin_table_scan(relation, snapshot);
-	TupleTableSlot *slot = table_slot_create(relation, NULL);
-	bool		found = table_scan_getnextslot(scan, ForwardScanDirection, slot);
-
-	ExecDropSingleTupleTableSlot(slot);
-	table_endscan(scan);
-	UnregisterSnapshot(snapshot);
-	return found;
-}
 
 /* A copy that was begun and not finished is replaced when it begins again; not so on the node that it was made from. */
 static bool
@@ -92,7 +76,7 @@ existing_unfit_reason(Relation relation, const char *shape, bool *has_rows)
 		return psprintf("The table exists there with a different structure. %s", first_difference(shape, found ? found : ""));
 	if (table == NULL && table_unshared_property(relation) != NULL)
 		return pstrdup(table_unshared_property(relation));
-	if (!holds_rows(relation))
+	if (!table_has_rows(relation))
 		return NULL;
 	if (has_rows == NULL)
 		return pstrdup("The table exists there with rows.");
@@ -100,18 +84,10 @@ existing_unfit_reason(Relation relation, const char *shape, bool *has_rows)
 	return NULL;
 }
 
-static Oid
-find_table(const char *schema_name, const char *table_name)
-{
-	Oid			schema_id = get_namespace_oid(schema_name, true);
-
-	return OidIsValid(schema_id) ? get_relname_relid(table_name, schema_id) : InvalidOid;
-}
-
 char *
 table_unfit_reason(const char *schema_name, const char *table_name, const char *shape, bool *has_rows)
 {
-	Oid			relation_id = find_table(schema_name, table_name);
+	Oid			relation_id = relation_in_schema(schema_name, table_name);
 	Relation	relation = OidIsValid(relation_id) ? try_relation_open(relation_id, AccessShareLock) : NULL;
 	char	   *reason;
 
@@ -125,7 +101,7 @@ table_unfit_reason(const char *schema_name, const char *table_name, const char *
 bool
 table_exists(const char *schema_name, const char *table_name)
 {
-	return OidIsValid(find_table(schema_name, table_name));
+	return OidIsValid(relation_in_schema(schema_name, table_name));
 }
 
 /* A copy that was begun, and is to be made anew, is of that definition. */
@@ -160,7 +136,7 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 	attempt_begin(&attempt);
 	PG_TRY();
 	{
-		Oid			relation_id = find_table(schema_name, table_name);
+		Oid			relation_id = relation_in_schema(schema_name, table_name);
 		char	   *difference;
 
 		LockRelationOid(relation_id, AccessShareLock);	/* if it was dropped, the next call fails */
@@ -198,7 +174,7 @@ check_indexes(void *relid)
 char *
 table_unfit_index_reason(const char *schema_name, const char *table_name)
 {
-	Oid			relid = find_table(schema_name, table_name);
+	Oid			relid = relation_in_schema(schema_name, table_name);
 	ErrorData  *error = OidIsValid(relid) ? attempt_try(check_indexes, &relid, false) : NULL;
 
 	if (error != NULL && error_is_transient(error->sqlerrcode))
@@ -211,7 +187,7 @@ table_unfit_index_reason(const char *schema_name, const char *table_name)
 static void
 run_definition(const IncomingTable *table, int parts)
 {
-	Oid			relid = find_table(table->schema_name, table->table_name);
+	Oid			relid = relation_in_schema(table->schema_name, table->table_name);
 	InternalIdentity saved;
 
 	internal_identity_assume(&saved);
@@ -358,7 +334,7 @@ try_definition(const IncomingTable *table, char **needs)
 	{
 		reason = table_unmakeable_reason(table, DEFINITION_BASE | DEFINITION_LOCAL_PARTS);
 		if (reason == NULL)
-			*needs = table_needs(find_table(table->schema_name, table->table_name));
+			*needs = table_needs(relation_in_schema(table->schema_name, table->table_name));
 	}
 	PG_CATCH();
 	{
@@ -378,7 +354,7 @@ unfit_reason(const IncomingTable *table, char **needs)
 		return reason;
 	if (!table_exists(table->schema_name, table->table_name))
 		return try_definition(table, needs);
-	*needs = table_needs(find_table(table->schema_name, table->table_name));
+	*needs = table_needs(relation_in_schema(table->schema_name, table->table_name));
 	return table_differs_reason(table->schema_name, table->table_name, table->definition, true);
 }
 

@@ -26,6 +26,7 @@
 #include "base/node/generation.h"
 #include "base/node/shmem.h"
 #include "base/util/file_bytes.h"
+#include "base/util/random_number.h"
 
 #define FILE_FIRST_LINE "pg_quorum generation 1\n"
 #define FILE_MAX_BYTES (GENERATION_TEXT_BYTES + 64)
@@ -74,11 +75,7 @@ generation_add(ClusterGeneration *generation, const char *node_name)
 	generation->number++;
 	entry = &generation->entries[kept_entries(generation) - 1];
 	memset(entry, 0, sizeof(*entry));
-	while (entry->branch == 0)
-		if (!pg_strong_random(&entry->branch, sizeof(entry->branch)))
-			ereport(ERROR,
-					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not generate a random number for the new generation of the cluster")));
+	entry->branch = random_number();
 	entry->forced_at = GetCurrentTimestamp();
 	strlcpy(entry->node_name, node_name, NAMEDATALEN);
 }
@@ -185,16 +182,6 @@ generation_to_text(const ClusterGeneration *generation, char *text)
 	pfree(bytes.data);
 }
 
-static int
-hex_digit(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	if (c >= 'A' && c <= 'F')
-		return c - 'A' + 10;
-	return -1;
-}
-
 bool
 generation_from_text(ClusterGeneration *generation, const char *text)
 {
@@ -204,17 +191,8 @@ generation_from_text(ClusterGeneration *generation, const char *text)
 	memset(generation, 0, sizeof(*generation));
 	if (digits == 0)
 		return true;
-	if (digits % 2 != 0 || digits / 2 > sizeof(bytes))
+	if (digits % 2 != 0 || digits / 2 > sizeof(bytes) || !get_hex(text, bytes, digits / 2))
 		return false;
-	for (Size i = 0; i < digits / 2; i++)
-	{
-		int			high = hex_digit(text[2 * i]);
-		int			low = hex_digit(text[2 * i + 1]);
-
-		if (high < 0 || low < 0)
-			return false;
-		bytes[i] = (char) (high * 16 + low);
-	}
 	return generation_decode(generation, bytes, digits / 2) == digits / 2;
 }
 

@@ -200,26 +200,6 @@ read_number(IdentityReader *reader, const char *name, int base, uint64 maximum)
 	return number;
 }
 
-static int
-hex_digit(char c)
-{
-	if (c >= '0' && c <= '9')
-		return c - '0';
-	if (c >= 'A' && c <= 'F')
-		return c - 'A' + 10;
-	return -1;
-}
-
-/* The byte that two hexadecimal digits stand for, or -1; reads no further than the first that is none. */
-static int
-hex_byte(const char *digits)
-{
-	int			high = hex_digit(digits[0]);
-	int			low = high < 0 ? -1 : hex_digit(digits[1]);
-
-	return low < 0 ? -1 : high * 16 + low;
-}
-
 static void
 read_text(IdentityReader *reader, const char *name, char *text, size_t capacity)
 {
@@ -228,18 +208,17 @@ read_text(IdentityReader *reader, const char *name, char *text, size_t capacity)
 
 	for (const char *c = value; *c != '\0'; c++)
 	{
-		int			byte = (unsigned char) *c;
+		char		byte = *c;
 
 		if (*c == '\\')
 		{
-			byte = c[1] == 'x' ? hex_byte(c + 2) : -1;
-			if (byte <= 0)
+			if (c[1] != 'x' || !get_hex(c + 2, &byte, 1) || byte == '\0')
 				report_malformed(reader->line_number, psprintf("\"%s\" has an invalid escape", name));
 			c += 3;
 		}
 		if (length + 1 >= capacity)
 			report_malformed(reader->line_number, psprintf("\"%s\" is too long", name));
-		text[length++] = (char) byte;
+		text[length++] = byte;
 	}
 	text[length] = '\0';
 	pfree(value);
@@ -255,14 +234,8 @@ read_config(IdentityReader *reader, IdentityFile *identity)
 		report_malformed(reader->line_number, "\"config\" has an invalid length");
 	identity->config_length = (uint32) (digits / 2);
 	identity->config_bytes = palloc(digits / 2);
-	for (size_t i = 0; i < digits / 2; i++)
-	{
-		int			byte = hex_byte(value + 2 * i);
-
-		if (byte < 0)
-			report_malformed(reader->line_number, "\"config\" is not hexadecimal");
-		identity->config_bytes[i] = (char) byte;
-	}
+	if (!get_hex(value, identity->config_bytes, digits / 2))
+		report_malformed(reader->line_number, "\"config\" is not hexadecimal");
 	pfree(value);
 }
 

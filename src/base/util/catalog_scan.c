@@ -52,16 +52,27 @@ catalog_scan_object(Oid catalog, Oid object, Snapshot snapshot)
 	return rows != NIL ? linitial(rows) : NULL;
 }
 
-List *
-catalog_scan_dependencies(const ObjectAddress *object)
+static List *
+scan_depend(Oid index, AttrNumber class_column, Oid class_id, Oid object_id, Snapshot snapshot)
 {
 	ScanKeyData keys[2];
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(object->classId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(object->objectId));
-	return catalog_scan(DependRelationId, DependDependerIndexId, NULL, 2, keys);
+	/* In both directions, the object's column follows that of its class. */
+	ScanKeyInit(&keys[0], class_column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class_id));
+	ScanKeyInit(&keys[1], (AttrNumber) (class_column + 1), BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
+	return catalog_scan(DependRelationId, index, snapshot, 2, keys);
+}
+
+List *
+catalog_scan_dependencies(const ObjectAddress *object, Snapshot snapshot)
+{
+	return scan_depend(DependDependerIndexId, Anum_pg_depend_classid, object->classId, object->objectId, snapshot);
+}
+
+List *
+catalog_scan_dependents(Oid class_id, Oid object_id)
+{
+	return scan_depend(DependReferenceIndexId, Anum_pg_depend_refclassid, class_id, object_id, NULL);
 }
 
 Oid

@@ -28,7 +28,10 @@ extern List *catalog_scan_by_oid(Oid catalog, Oid index, Snapshot snapshot, Attr
 extern HeapTuple catalog_scan_object(Oid catalog, Oid object, Snapshot snapshot);
 
 /* The rows of pg_depend that say what an object, or any of its columns, depends on. */
-extern List *catalog_scan_dependencies(const ObjectAddress *object);
+extern List *catalog_scan_dependencies(const ObjectAddress *object, Snapshot snapshot);
+
+/* Those that say what depends on an object, or on any of its columns. */
+extern List *catalog_scan_dependents(Oid class_id, Oid object_id);
 
 /*
  * A new, registered snapshot of what is committed now.  It shows the catalogs as if the current

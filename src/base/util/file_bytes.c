@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "storage/fd.h"
+#include "utils/builtins.h"
 
 #include "base/util/file_bytes.h"
 
@@ -73,4 +74,10 @@ file_read(const char *path, Size limit, StringInfo content)
 	content->data[content->len] = '\0';
 	CloseTransientFile(fd);
 	return true;
+}
+
+bool
+get_hex(const char *text, char *bytes, Size length)
+{
+	return strspn(text, "0123456789ABCDEF") >= 2 * length && hex_decode(text, 2 * length, bytes) == length;
 }

@@ -54,6 +54,9 @@ crc_of(const void *bytes, Size length)
 	return crc;
 }
 
+/* Reads twice `length` digits, in upper case.  Returns false if the text has fewer, or something else among them. */
+extern bool get_hex(const char *text, char *bytes, Size length);
+
 /*
  * The file has that content, durably, or it is as it was and an ERROR says why.  Written to temporary_path first, which two writers at the same
  * time must not share.

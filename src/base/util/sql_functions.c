@@ -9,6 +9,7 @@
 #include "access/htup_details.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "utils/builtins.h"
@@ -44,4 +45,11 @@ sql_function_may_call(Oid function, const char *name, Oid called)
 	is_needed = ((Form_pg_proc) GETSTRUCT(tuple))->prolang == SQLlanguageId && body_may_call(tuple, name, called);
 	ReleaseSysCache(tuple);
 	return is_needed;
+}
+
+Oid
+own_function_oid(const char *name, int count, const Oid *types)
+{
+	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(name),
+						   PointerGetDatum(buildoidvector(types, count)), ObjectIdGetDatum(get_namespace_oid("quorum", true)));
 }

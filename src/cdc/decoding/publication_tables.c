@@ -22,6 +22,7 @@
 #include "utils/syscache.h"
 
 #include "base/util/compat_replication.h"
+#include "base/util/sql_functions.h"
 #include "cdc/decoding/publication_tables.h"
 #include "transaction/capture/rows/written_tables.h"
 
@@ -39,11 +40,7 @@ find_replacement(void)
 {
 	Oid			argument = PG_VERSION_NUM >= 160000 ? TEXTARRAYOID : TEXTOID;
 
-	if (!in_quorum_database())
-		return InvalidOid;
-	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("publication_tables"),
-						   PointerGetDatum(buildoidvector(&argument, 1)),
-						   ObjectIdGetDatum(get_namespace_oid("quorum", true)));
+	return in_quorum_database() ? own_function_oid("publication_tables", 1, &argument) : InvalidOid;
 }
 
 Datum

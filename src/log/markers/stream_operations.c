@@ -15,6 +15,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/config.h"
 #include "base/util/error_names.h"
+#include "base/util/relation_name.h"
 #include "log/markers/change_filter.h"
 #include "log/markers/stream_operations.h"
 
@@ -134,7 +135,7 @@ read_table(WriteSetReader *reader)
 	table_name = writeset_read_text(reader);
 	if (strlen(schema_name) >= NAMEDATALEN || strlen(table_name) >= NAMEDATALEN)
 		writeset_malformed("name is too long");
-	return get_relname_relid(table_name, get_namespace_oid(schema_name, true));
+	return relation_in_schema(schema_name, table_name);
 }
 
 static void

@@ -29,6 +29,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/require.h"
 #include "log/entries/writeset.h"
@@ -96,16 +97,8 @@ read_rows(Oid catalog_id, Oid index_id, AttrNumber column, Oid value, Snapshot s
 		  TupleDesc *descriptor)
 {
 	Relation	catalog = table_open(catalog_id, AccessShareLock);
-	List	   *rows = NIL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	row;
+	List	   *rows = catalog_scan_by_oid(catalog_id, index_id, snapshot, column, value);
 
-	ScanKeyInit(&key, column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(value));
-	scan = systable_beginscan(catalog, index_id, true, snapshot, 1, &key);
-	while (HeapTupleIsValid(row = systable_getnext(scan)))
-		rows = lappend(rows, heap_copytuple(row));
-	systable_endscan(scan);
 	if (rows != NIL && descriptor != NULL)
 		*descriptor = CreateTupleDescCopy(RelationGetDescr(catalog));
 	table_close(catalog, AccessShareLock);

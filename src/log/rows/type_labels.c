@@ -9,7 +9,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
@@ -20,7 +19,6 @@
 #include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "storage/lmgr.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -28,6 +26,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/catalog/suspended_tables.h"
+#include "base/util/catalog_scan.h"
 #include "log/rows/type_labels.h"
 #include "log/rows/type_parts.h"
 
@@ -40,17 +39,11 @@
 static List *
 add_dependent_types(List *types, List **relids, Oid type)
 {
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(TypeRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type));
-	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(cell, catalog_scan_dependents(TypeRelationId, type))
 	{
-		Form_pg_depend dependent = (Form_pg_depend) GETSTRUCT(tuple);
+		Form_pg_depend dependent = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 		Oid			container = dependent->classid == TypeRelationId ? dependent->objid : InvalidOid;
 
 		if (dependent->classid == RelationRelationId && dependent->objsubid > 0)
@@ -61,8 +54,6 @@ add_dependent_types(List *types, List **relids, Oid type)
 		if (OidIsValid(container))
 			types = list_append_unique_oid(types, container);
 	}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
 	return types;
 }
 

@@ -16,10 +16,8 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
-#include "access/table.h"
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_attrdef.h"
@@ -33,7 +31,6 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -42,6 +39,7 @@
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/internal_query.h"
 #include "base/util/own_locks.h"
@@ -83,25 +81,17 @@ static uint64 catalog_version = 1;
 static Oid
 sequence_of_default(Oid relid, AttrNumber attribute)
 {
-	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	ObjectAddress expression = {AttrDefaultRelationId, GetAttrDefaultOid(relid, attribute), 0};
 	Oid			sequence = InvalidOid;
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(AttrDefaultRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(GetAttrDefaultOid(relid, attribute)));
-	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(cell, catalog_scan_dependencies(&expression, NULL))
 	{
-		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 
 		if (form->refclassid == RelationRelationId && get_rel_relkind(form->refobjid) == RELKIND_SEQUENCE)
 			sequence = form->refobjid;
 	}
-	systable_endscan(scan);
-	table_close(depend, AccessShareLock);
 	return sequence;
 }
 
@@ -223,21 +213,13 @@ owning_table(Oid sequence)
 static Oid
 table_with_default(Oid sequence, List **other_tables)
 {
-	Relation	depend = table_open(DependRelationId, AccessShareLock);
 	Oid			found = InvalidOid;
 	uint64		found_id = 0;
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(RelationRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(sequence));
-	scan = systable_beginscan(depend, DependReferenceIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	foreach(cell, catalog_scan_dependents(RelationRelationId, sequence))
 	{
-		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 		const ReplicatedTable *replicated;
 		Oid			table;
 
@@ -253,8 +235,6 @@ table_with_default(Oid sequence, List **other_tables)
 			found_id = replicated->table_id;
 		}
 	}
-	systable_endscan(scan);
-	table_close(depend, AccessShareLock);
 	return found;
 }
 

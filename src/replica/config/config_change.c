@@ -26,6 +26,7 @@
 #include "base/catalog/unfinished_copy.h"
 #include "base/node/log_format.h"
 #include "base/util/internal_query.h"
+#include "base/util/random_number.h"
 #include "base/util/run_sql.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/status/config_digest.h"
@@ -207,9 +208,7 @@ change(const char *kind, const char *name, const char *value)
 	foreach(cell, other_data_nodes())
 		check_there(((PeerCall *) lfirst(cell))->member, parameters);
 
-	if (!pg_strong_random(&id, sizeof(id)))
-		elog(ERROR, "could not generate a random number");
-	id &= PG_INT64_MAX;
+	id = (int64) (random_number() & PG_INT64_MAX);
 	initStringInfo(&request);
 	appendStringInfo(&request, "{\"node\": %u, \"kind\": \"%s\", \"change_id\": " INT64_FORMAT ", \"name\": ",
 					 identity.node_id, kind, id);

@@ -248,7 +248,7 @@ new_table_named_like(const List *tables, Oid relid)
 	{
 		IncomingTable *table = lfirst(cell);
 
-		if (get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true)) == relid)
+		if (relation_in_schema(table->schema_name, table->table_name) == relid)
 			return OidIsValid(former_table_by_id(table->table_id)) ? NULL : table;
 	}
 	return NULL;

@@ -58,7 +58,7 @@ outdated_table_restore(const IncomingTable *table, List **unfinished)
 	NewTable   *new_table = palloc(sizeof(NewTable));
 	Oid			relid = table->outdated_relid;
 	const char *schema = quote_identifier(table->schema_name);
-	Oid			namesake = get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+	Oid			namesake = relation_in_schema(table->schema_name, table->table_name);
 
 	/* No client may have seen the emptied table.  A copy in steps commits, but is on a new node. */
 	Assert(copy_is_in_steps() || own_locks_include(relid, AccessExclusiveLock));

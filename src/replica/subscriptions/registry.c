@@ -25,6 +25,7 @@
 #include "base/node/log_format.h"
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/relation_name.h"
 #include "ipc/proposals/leader_term.h"
 #include "replica/subscriptions/manager.h"
 #include "replica/subscriptions/registry.h"
@@ -160,29 +161,23 @@ registry_query(const char *format, ...)
 	return result;
 }
 
-static Oid
-own_table(const char *name)
-{
-	return get_relname_relid(name, get_namespace_oid("quorum", true));
-}
-
 bool
 is_subscription_table(Relation relation)
 {
-	return RelationGetRelid(relation) == own_table(DEFINITIONS_TABLE) ||
-		RelationGetRelid(relation) == own_table(PROGRESS_TABLE);
+	return RelationGetRelid(relation) == relation_in_schema("quorum", DEFINITIONS_TABLE) ||
+		RelationGetRelid(relation) == relation_in_schema("quorum", PROGRESS_TABLE);
 }
 
 bool
 registry_is_installed(void)
 {
-	return OidIsValid(own_table("subscription_copy"));
+	return OidIsValid(relation_in_schema("quorum", "subscription_copy"));
 }
 
 bool
 registry_is_replicated(void)
 {
-	Oid			relid = own_table(PROGRESS_TABLE);
+	Oid			relid = relation_in_schema("quorum", PROGRESS_TABLE);
 	const ReplicatedTable *table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
 
 	return table != NULL && table->state == REPLICATED_TABLE_ACTIVE;
@@ -201,7 +196,7 @@ registry_replicate(void)
 
 	if (registry_is_replicated())
 		return;
-	LockRelationOid(own_table(DEFINITIONS_TABLE), ShareRowExclusiveLock);
+	LockRelationOid(relation_in_schema("quorum", DEFINITIONS_TABLE), ShareRowExclusiveLock);
 	if (registry_is_replicated())
 		return;
 	level = NewGUCNestLevel();

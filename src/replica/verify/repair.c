@@ -31,6 +31,7 @@
 #include "base/node/shmem.h"
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
+#include "base/util/random_number.h"
 #include "base/util/wait.h"
 #include "log/entries/writeset.h"
 #include "log/rows/writeset_row.h"
@@ -63,12 +64,8 @@ quarantined_table(Oid relid)
 static uint64
 begin_session(void)
 {
-	uint64		nonce;
+	uint64		nonce = random_number();
 
-	if (!pg_strong_random(&nonce, sizeof(nonce)))
-		ereport(ERROR,
-				(errcode(ERRCODE_INTERNAL_ERROR),
-				 errmsg("could not generate a random number for the comparison")));
 	compare_session_begin(nonce);
 	return nonce;
 }

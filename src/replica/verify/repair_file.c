@@ -11,13 +11,13 @@
 
 #include <unistd.h>
 
-#include "port/pg_bswap.h"
 #include "port/pg_crc32c.h"
 #include "storage/fd.h"
 #include "utils/memutils.h"
 
 #include "base/node/shmem.h"
 #include "base/util/compat.h"
+#include "base/util/file_bytes.h"
 #include "replica/verify/repair_file.h"
 
 #define REPAIR_PATH QUORUM_DIRECTORY "/repair"
@@ -68,30 +68,12 @@ put(RepairWriter *writer, const void *bytes, size_t length)
 }
 
 static void
-put_u8(RepairWriter *writer, uint8 value)
+put_number(RepairWriter *writer, Size width, uint64 value)
 {
-	put(writer, &value, sizeof(value));
-}
+	uint8		bytes[sizeof(uint64)];
 
-static void
-put_u16(RepairWriter *writer, uint16 value)
-{
-	value = pg_hton16(value);
-	put(writer, &value, sizeof(value));
-}
-
-static void
-put_u32(RepairWriter *writer, uint32 value)
-{
-	value = pg_hton32(value);
-	put(writer, &value, sizeof(value));
-}
-
-static void
-put_u64(RepairWriter *writer, uint64 value)
-{
-	value = pg_hton64(value);
-	put(writer, &value, sizeof(value));
+	put_uint64(bytes, value);
+	put(writer, bytes + sizeof(bytes) - width, width);
 }
 
 RepairWriter *
@@ -103,32 +85,32 @@ repair_file_create(uint64 table_id, uint64 nonce)
 	if (writer->file == NULL)
 		report_io("create");
 	INIT_CRC32C(writer->crc);
-	put_u32(writer, REPAIR_MAGIC);
-	put_u8(writer, REPAIR_VERSION);
-	put_u64(writer, table_id);
-	put_u64(writer, nonce);
+	put_number(writer, sizeof(uint32), REPAIR_MAGIC);
+	put_number(writer, sizeof(uint8), REPAIR_VERSION);
+	put_number(writer, sizeof(uint64), table_id);
+	put_number(writer, sizeof(uint64), nonce);
 	return writer;
 }
 
 void
 repair_file_put_empty(RepairWriter *writer)
 {
-	put_u8(writer, RECORD_EMPTY);
+	put_number(writer, sizeof(uint8), RECORD_EMPTY);
 }
 
 void
 repair_file_put_delete(RepairWriter *writer, ItemPointer tid)
 {
-	put_u8(writer, RECORD_DELETE);
-	put_u32(writer, ItemPointerGetBlockNumber(tid));
-	put_u16(writer, ItemPointerGetOffsetNumber(tid));
+	put_number(writer, sizeof(uint8), RECORD_DELETE);
+	put_number(writer, sizeof(uint32), ItemPointerGetBlockNumber(tid));
+	put_number(writer, sizeof(uint16), ItemPointerGetOffsetNumber(tid));
 }
 
 void
 repair_file_put_insert(RepairWriter *writer, const char *row, uint32 length)
 {
-	put_u8(writer, RECORD_INSERT);
-	put_u32(writer, length);
+	put_number(writer, sizeof(uint8), RECORD_INSERT);
+	put_number(writer, sizeof(uint32), length);
 	put(writer, row, length);
 }
 
@@ -137,10 +119,10 @@ repair_file_finish(RepairWriter *writer)
 {
 	pg_crc32c	crc;
 
-	put_u8(writer, RECORD_END);
+	put_number(writer, sizeof(uint8), RECORD_END);
 	crc = writer->crc;
 	FIN_CRC32C(crc);
-	put_u32(writer, (uint32) crc);
+	put_number(writer, sizeof(uint32), (uint32) crc);
 	if (FreeFile(writer->file) != 0)
 		report_io("close");
 	pfree(writer);
@@ -160,40 +142,13 @@ take(RepairReader *reader, void *bytes, size_t length)
 	COMP_CRC32C(reader->crc, bytes, length);
 }
 
-static uint8
-take_u8(RepairReader *reader)
-{
-	uint8		value;
-
-	take(reader, &value, sizeof(value));
-	return value;
-}
-
-static uint16
-take_u16(RepairReader *reader)
-{
-	uint16		value;
-
-	take(reader, &value, sizeof(value));
-	return pg_ntoh16(value);
-}
-
-static uint32
-take_u32(RepairReader *reader)
-{
-	uint32		value;
-
-	take(reader, &value, sizeof(value));
-	return pg_ntoh32(value);
-}
-
 static uint64
-take_u64(RepairReader *reader)
+take_number(RepairReader *reader, Size width)
 {
-	uint64		value;
+	uint8		bytes[sizeof(uint64)] = {0};
 
-	take(reader, &value, sizeof(value));
-	return pg_ntoh64(value);
+	take(reader, bytes + sizeof(bytes) - width, width);
+	return get_uint64(bytes);
 }
 
 void
@@ -206,7 +161,7 @@ repair_file_rewind(RepairReader *reader)
 static void
 take_row(RepairReader *reader, RepairRecord *record)
 {
-	record->length = take_u32(reader);
+	record->length = take_number(reader, sizeof(uint32));
 	if (record->length > MaxAllocSize / 2)
 		report_malformed();
 	record->row = palloc(record->length + 1);
@@ -219,15 +174,15 @@ repair_file_next(RepairReader *reader, RepairRecord *record)
 	BlockNumber block;
 
 	memset(record, 0, sizeof(RepairRecord));
-	switch (take_u8(reader))
+	switch (take_number(reader, sizeof(uint8)))
 	{
 		case RECORD_EMPTY:
 			record->type = REPAIR_EMPTY;
 			break;
 		case RECORD_DELETE:
 			record->type = REPAIR_DELETE;
-			block = take_u32(reader);
-			ItemPointerSet(&record->tid, block, take_u16(reader));
+			block = take_number(reader, sizeof(uint32));
+			ItemPointerSet(&record->tid, block, take_number(reader, sizeof(uint16)));
 			break;
 		case RECORD_INSERT:
 			record->type = REPAIR_INSERT;
@@ -253,7 +208,7 @@ check_to_the_end(RepairReader *reader)
 			pfree(record.row);
 	crc = reader->crc;
 	FIN_CRC32C(crc);
-	if (take_u32(reader) != (uint32) crc)
+	if (take_number(reader, sizeof(uint32)) != (uint32) crc)
 		report_malformed();
 }
 
@@ -266,8 +221,8 @@ repair_file_open(uint64 table_id, uint64 nonce)
 	if (reader->file == NULL)
 		report_io("open");
 	INIT_CRC32C(reader->crc);
-	if (take_u32(reader) != REPAIR_MAGIC || take_u8(reader) != REPAIR_VERSION || take_u64(reader) != table_id ||
-		take_u64(reader) != nonce)
+	if (take_number(reader, sizeof(uint32)) != REPAIR_MAGIC || take_number(reader, sizeof(uint8)) != REPAIR_VERSION ||
+		take_number(reader, sizeof(uint64)) != table_id || take_number(reader, sizeof(uint64)) != nonce)
 		report_malformed();
 	check_to_the_end(reader);
 	repair_file_rewind(reader);

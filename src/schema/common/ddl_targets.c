@@ -447,29 +447,10 @@ ddl_note_new_owners(DdlStatement *statement)
 
 /* ---- dependencies ---- */
 
-static List *
-scan_edges(Oid class_id, Oid object_id, bool is_referenced, Snapshot snapshot)
-{
-	ScanKeyData keys[2];
-
-	ScanKeyInit(&keys[0], is_referenced ? Anum_pg_depend_refclassid : Anum_pg_depend_classid,
-				BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class_id));
-	ScanKeyInit(&keys[1], is_referenced ? Anum_pg_depend_refobjid : Anum_pg_depend_objid,
-				BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object_id));
-	return catalog_scan(DependRelationId, is_referenced ? DependReferenceIndexId : DependDependerIndexId,
-						snapshot, 2, keys);
-}
-
-List *
-ddl_dependents_of(Oid class_id, Oid object_id)
-{
-	return scan_edges(class_id, object_id, true, NULL);
-}
-
 List *
 ddl_dependencies_of(const ObjectAddress *object, Snapshot snapshot)
 {
-	List	   *edges = scan_edges(object->classId, object->objectId, false, snapshot);
+	List	   *edges = catalog_scan_dependencies(object, snapshot);
 	Oid			class_id = object->classId;
 	ListCell   *cell;
 
@@ -478,13 +459,13 @@ ddl_dependencies_of(const ObjectAddress *object, Snapshot snapshot)
 		class_id = RelationRelationId;
 	else if (class_id != OperatorFamilyRelationId)
 		return edges;
-	foreach(cell, ddl_dependents_of(class_id, object->objectId))
+	foreach(cell, catalog_scan_dependents(class_id, object->objectId))
 	{
 		HeapTuple	row = lfirst(cell);
 		Form_pg_depend edge = (Form_pg_depend) GETSTRUCT(row);
 
 		if (TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(row->t_data)))
-			edges = list_concat(edges, scan_edges(edge->classid, edge->objid, false, snapshot));
+			edges = list_concat(edges, catalog_scan_dependencies(&(ObjectAddress) {edge->classid, edge->objid, 0}, snapshot));
 	}
 	return edges;
 }
@@ -517,7 +498,7 @@ check_dependencies_of(const ObjectAddress *object)
 	bool		is_permanent = true;
 	ListCell   *cell;
 
-	foreach(cell, catalog_scan_dependencies(object))
+	foreach(cell, catalog_scan_dependencies(object, NULL))
 	{
 		Form_pg_depend form = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 		ObjectAddress needed = {form->refclassid, form->refobjid, 0};

@@ -49,10 +49,7 @@ extern void ddl_note_new_owners(DdlStatement *statement);
 /* The extension that the statement creates, changes or drops, or NULL. */
 extern const char *ddl_extension_in(Node *statement);
 
-/* The rows of pg_depend that refer to an object, or to any of its columns. */
-extern List *ddl_dependents_of(Oid class_id, Oid object_id);
-
-/* The rows that say what an object among a statement's effects depends on.  The snapshot may be NULL. */
+/* The rows of pg_depend that say what an object among a statement's effects depends on.  The snapshot may be NULL. */
 extern List *ddl_dependencies_of(const ObjectAddress *object, Snapshot snapshot);
 
 /*

@@ -75,7 +75,7 @@ check_changed(const ObjectAddress *object)
 static void
 check_dropped(const ObjectAddress *object)
 {
-	List	   *edges = ddl_dependents_of(object->classId, object->objectId);
+	List	   *edges = catalog_scan_dependents(object->classId, object->objectId);
 
 	/* The DROP removed all that it could see.  If it was rolled back, the object exists. */
 	if (edges != NIL)

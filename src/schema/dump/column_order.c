@@ -22,6 +22,7 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
 #include "schema/common/schema_script.h"
 #include "schema/dump/column_order.h"
 #include "schema/replay/ddl_run.h"
@@ -87,9 +88,7 @@ column_orders_in(const List *statements)
 static Oid
 find_relation(const ColumnOrder *order)
 {
-	Oid			schema = get_namespace_oid(order->schema_name, true);
-
-	return OidIsValid(schema) ? get_relname_relid(order->relation_name, schema) : InvalidOid;
+	return relation_in_schema(order->schema_name, order->relation_name);
 }
 
 static bool

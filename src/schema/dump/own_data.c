@@ -16,6 +16,7 @@
 
 #include "base/catalog/local_objects.h"
 #include "base/catalog/replicated_tables.h"
+#include "base/util/relation_name.h"
 #include "log/rows/large_object_changes.h"
 #include "schema/dump/own_data.h"
 #include "tables/definitions/name_conflicts.h"
@@ -51,7 +52,7 @@ own_data_save_large_objects(void)
 void
 own_data_save_rows(const char *schema_name, const char *table_name)
 {
-	Oid			relid = get_relname_relid(table_name, get_namespace_oid(schema_name, true));
+	Oid			relid = relation_in_schema(schema_name, table_name);
 
 	if (get_rel_relkind(relid) != RELKIND_RELATION || strcmp(schema_name, "quorum") == 0 ||
 		replicated_table_by_relid(relid) != NULL || !OidIsValid(getExtensionOfObject(RelationRelationId, relid)))

@@ -33,6 +33,7 @@
 
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/replicated_schemas.h"
+#include "base/util/relation_name.h"
 #include "schema/common/ddl_session.h"
 #include "schema/indexes/origin_validity.h"
 #include "tables/apply_internal.h"
@@ -188,7 +189,7 @@ read_flags(const DdlRecord *record)
 		writeset_malformed("incomplete validity of an index");
 	for (int i = 0; i < list_length(fields); i += VALIDITY_FIELDS)
 	{
-		Oid			index = get_relname_relid(list_nth(fields, i + 1), get_namespace_oid(list_nth(fields, i), true));
+		Oid			index = relation_in_schema(list_nth(fields, i), list_nth(fields, i + 1));
 		IndexFlags *flags;
 
 		if (!OidIsValid(IndexGetRelation(index, true)) || !relation_has_replicated_schema(index))

@@ -50,6 +50,7 @@
 #include "base/util/attempt.h"
 #include "base/util/compat.h"
 #include "base/util/lock_timer.h"
+#include "base/util/relation_name.h"
 #include "base/util/short_locks.h"
 #include "base/util/wait.h"
 #include "ipc/apply/pinned_table.h"

@@ -76,7 +76,7 @@ cascade_note_drop(Oid class_id, Oid object_id, int sub_id, const ObjectAccessDro
 	old_context = MemoryContextSwitchTo(effects->context);
 	object = palloc0(sizeof(DroppedObject));
 	ObjectAddressSubSet(object->address, class_id, object_id, sub_id);
-	foreach(cell, catalog_scan_dependencies(&object->address))
+	foreach(cell, catalog_scan_dependencies(&object->address, NULL))
 	{
 		Form_pg_depend dependency = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 

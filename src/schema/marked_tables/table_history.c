@@ -11,7 +11,6 @@
 #include "common/hashfn.h"
 #include "libpq/pqformat.h"
 #include "port/pg_bswap.h"
-#include "port/pg_crc32c.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
@@ -19,6 +18,7 @@
 #include "base/node/log_format.h"
 #include "base/node/workers.h"
 #include "base/util/error_names.h"
+#include "base/util/file_bytes.h"
 #include "base/util/run_sql.h"
 #include "log/rows/type_labels.h"
 #include "schema/marked_tables/table_history.h"
@@ -56,17 +56,6 @@ table_history_count(uint64 table_id)
 	return run_with_number("SELECT count(*) FROM quorum.table_ddl WHERE table_id = $1", (int64) table_id);
 }
 
-static pg_crc32c
-checksum(const char *bytes, int length)
-{
-	pg_crc32c	crc;
-
-	INIT_CRC32C(crc);
-	COMP_CRC32C(crc, bytes, length);
-	FIN_CRC32C(crc);
-	return crc;
-}
-
 /* ---- writing ---- */
 
 static void
@@ -88,7 +77,7 @@ insert_row(const HistoryRow *row)
 static void
 prepare_row(HistoryRow *row)
 {
-	pq_sendint32(&row->record, checksum(row->record.data, row->record.len));
+	pq_sendint32(&row->record, crc_of(row->record.data, row->record.len));
 	row->log_format = Max(row->log_format, LOG_FORMAT_TABLE_DDL);
 
 	/* Concurrent transactions can get the same place, but then they have changed different tables. */
@@ -210,7 +199,7 @@ table_history_parse(char *const *columns)
 	if (record->len <= (int) sizeof(stored_crc) || row->place <= 0 || row->place > PG_INT64_MAX / 2)
 		report_damage(psprintf("The row with place %s is invalid.", columns[3]));
 	memcpy(&stored_crc, record->data + record->len - sizeof(stored_crc), sizeof(stored_crc));
-	if (pg_ntoh32(stored_crc) != checksum(record->data, record->len - (int) sizeof(stored_crc)))
+	if (pg_ntoh32(stored_crc) != crc_of(record->data, record->len - (int) sizeof(stored_crc)))
 		report_damage(psprintf("The row with place %s has a wrong checksum.", columns[3]));
 	return row;
 }

@@ -35,6 +35,7 @@
 #include "base/catalog/invalid_indexes.h"
 #include "base/catalog/local_objects.h"
 #include "base/util/fixed_settings.h"
+#include "base/util/relation_name.h"
 #include "schema/common/ddl_local.h"
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
@@ -222,7 +223,7 @@ read_choices(const DdlRecord *record)
 static Oid
 relation_named(const IndexChoice *choice)
 {
-	return get_relname_relid(choice->name, get_namespace_oid(choice->schema_name, true));
+	return relation_in_schema(choice->schema_name, choice->name);
 }
 
 /* A constraint follows its index. */

@@ -21,6 +21,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 
+#include "base/util/relation_name.h"
 #include "schema/common/schema_tables.h"
 #include "schema/definitions/definition_text.h"
 #include "schema/relations/like_copies.h"
@@ -171,7 +172,7 @@ like_copies_missing_indexes(const DdlRecord *record)
 
 	for (int i = 0; i + INDEX_FIELDS <= list_length(fields); i += INDEX_FIELDS)
 		if (ddl_effects_text_creates(record->effects, list_nth(fields, i + 1)) &&
-			!OidIsValid(get_relname_relid(list_nth(fields, i + 1), get_namespace_oid(list_nth(fields, i), true))))
+			!OidIsValid(relation_in_schema(list_nth(fields, i), list_nth(fields, i + 1))))
 			statements = lappend(statements, list_nth(fields, i + 2));
 	return statements;
 }

@@ -32,6 +32,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
+#include "base/util/relation_name.h"
 #include "tables/apply_internal.h"
 #include "tables/indexes/index_damage.h"
 #include "tables/indexes/index_notes.h"
@@ -80,7 +81,7 @@ reindex_queue_note_rebuilt(const RangeVar *name)
 
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	index = get_relname_relid(name->relname, get_namespace_oid(name->schemaname, true));
+	index = relation_in_schema(name->schemaname, name->relname);
 	foreach(cell, outdated_collations_of(index))
 		index_note_add(NOTE_REBUILT, index, hash_of_actual_version(lfirst_oid(cell)));
 	PopActiveSnapshot();

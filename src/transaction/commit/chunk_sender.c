@@ -26,6 +26,7 @@
 #include "base/node/shmem.h"
 #include "base/util/client_connection.h"
 #include "base/util/file_bytes.h"
+#include "base/util/random_number.h"
 #include "base/util/require.h"
 #include "base/util/wait.h"
 #include "base/util/wait_events.h"
@@ -93,11 +94,7 @@ begin_group(void)
 	for (int i = 0; i < CHUNKS_IN_FLIGHT; i++)
 		sender.ring[i].slot = NO_SLOT;
 	sender.request_slot = NO_SLOT;
-	while (sender.group == 0)
-		if (!pg_strong_random(&sender.group, sizeof(sender.group)))
-			ereport(ERROR,
-					(errcode(ERRCODE_INTERNAL_ERROR),
-					 errmsg("could not generate a random number for the transaction")));
+	sender.group = random_number();
 	sender.next_client_check = deadline_in_ms(CLIENT_CHECK_INTERVAL_MS);
 }
 

@@ -135,9 +135,7 @@ own_function_for(Oid original)
 {
 	Oid			types[] = {BOOLOID, TEXTOID, original == EMIT_TEXT_MESSAGE ? TEXTOID : BYTEAOID, BOOLOID};
 
-	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("emit_message"),
-						   PointerGetDatum(buildoidvector(types, lengthof(types))),
-						   ObjectIdGetDatum(get_namespace_oid("quorum", true)));
+	return own_function_oid("emit_message", lengthof(types), types);
 }
 
 /* The planner adds the default of the last argument. */

@@ -177,11 +177,7 @@ own_function_for(Oid original)
 {
 	Oid			type = original == F_PG_XACT_STATUS ? XID8OID : INT8OID;
 
-	if (!in_quorum_database())
-		return InvalidOid;
-	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum("xact_status"),
-						   PointerGetDatum(buildoidvector(&type, 1)),
-						   ObjectIdGetDatum(get_namespace_oid("quorum", true)));
+	return in_quorum_database() ? own_function_oid("xact_status", 1, &type) : InvalidOid;
 }
 
 Oid

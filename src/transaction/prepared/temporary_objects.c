@@ -17,10 +17,10 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/smgr.h"
-#include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "ipc/proposals/prepared_commits.h"
 #include "transaction/capture/rows/written_tables.h"
@@ -144,24 +144,6 @@ schema_is_new(Oid schema)
 	return is_new;
 }
 
-static bool
-schema_is_empty(Oid schema)
-{
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	bool		is_empty;
-
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(NamespaceRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(schema));
-	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, lengthof(keys), keys);
-	is_empty = systable_getnext(scan) == NULL;
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return is_empty;
-}
-
 /*
  * A schema that this transaction has created may be rolled back.  So the session forgets it, as at an
  * abort, and looks it up again when it next needs one.
@@ -171,7 +153,7 @@ check_schema(Oid schema)
 {
 	if (!schema_is_new(schema))
 		return;
-	if (!schema_is_empty(schema))
+	if (catalog_scan_dependents(NamespaceRelationId, schema) != NIL)
 		refuse();
 	AtEOXact_Namespace(false, false);
 }

@@ -15,7 +15,6 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/dependency.h"
@@ -50,6 +49,7 @@
 #include "base/util/attempt.h"
 #include "base/util/catalog_scan.h"
 #include "base/util/compat_query.h"
+#include "base/util/own_locks.h"
 #include "transaction/reads/plan_calls.h"
 #include "transaction/reads/read_barrier.h"
 #include "transaction/sessions/writer.h"
@@ -100,10 +100,7 @@ load_trusted_functions(void)
 	if (!is_registered)
 		CacheRegisterSyscacheCallback(PROCOID, note_function_change, (Datum) 0);
 	is_registered = true;
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(ExtensionRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(get_extension_oid("pg_quorum", true)));
-	foreach(cell, catalog_scan(DependRelationId, DependReferenceIndexId, NULL, 2, keys))
+	foreach(cell, catalog_scan_dependents(ExtensionRelationId, get_extension_oid("pg_quorum", true)))
 	{
 		Form_pg_depend member = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
 
@@ -249,25 +246,13 @@ plan_reads_replicated_table(const PlannedStmt *plan)
 	return false;
 }
 
-static bool
-is_locked_against_writes(Oid relid)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	for (LOCKMODE mode = ShareLock; mode <= AccessExclusiveLock; mode++)
-		if (lock_is_held(&tag, mode))
-			return true;
-	return false;
-}
-
 bool
 plan_blocks_apply(const PlannedStmt *plan)
 {
 	ListCell   *cell;
 
 	foreach(cell, plan->relationOids)
-		if (relation_is_shared(lfirst_oid(cell)) && is_locked_against_writes(lfirst_oid(cell)))
+		if (relation_is_shared(lfirst_oid(cell)) && own_locks_include(lfirst_oid(cell), ShareLock))
 			return true;
 	return false;
 }
@@ -444,7 +429,7 @@ validates_local_key(const AlterTableStmt *statement)
 		if (key == NULL || key->contype != CONSTR_FOREIGN || key->skip_validation)
 			continue;
 		referenced = RangeVarGetRelid(key->pktable, NoLock, true);
-		if (relation_is_shared(referenced) && !is_locked_against_writes(referenced))
+		if (relation_is_shared(referenced) && !own_locks_include(referenced, ShareLock))
 			return !relation_is_shared(RangeVarGetRelid(statement->relation, NoLock, true));
 	}
 	return false;

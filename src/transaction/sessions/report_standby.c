@@ -28,6 +28,7 @@
 #include "base/node/member_config.h"
 #include "base/node/shmem.h"
 #include "base/util/own_locks.h"
+#include "base/util/relation_name.h"
 #include "ipc/apply/rows_to_keep.h"
 #include "ipc/proposals/leader_term.h"
 #include "transaction/sessions/report_standby.h"
@@ -70,7 +71,7 @@ database_was_replicated(void)
 static uint32
 recorded_write_mode(void)
 {
-	Oid			relid = get_relname_relid("write_mode", get_namespace_oid("quorum", true));
+	Oid			relid = relation_in_schema("quorum", "write_mode");
 	uint32		mode = LEADER_TERM_WRITES_UNKNOWN;
 	Relation	table;
 	SysScanDesc scan;

@@ -55,6 +55,9 @@ is($node->query('ALTER EXTENSION pg_quorum UPDATE')->{stderr}, '', 'the extensio
 is( $node->query('BEGIN; CREATE SCHEMA quorum CREATE TABLE votes (id int); INSERT INTO quorum.votes VALUES (1); ROLLBACK',
 		dbname => 'template1')->{stderr},
 	'', 'a schema of that name in another database is not concerned');
+my $imitations = join(';', map { "CREATE TABLE quorum.$_ AS SELECT 1 AS x" } qw(replicated_table suspended_table));
+is($node->query("CREATE SCHEMA quorum; $imitations; DROP SCHEMA quorum CASCADE", dbname => 'template1')->{sqlstate} // '', '',
+	"nor are its tables taken for the extension's, which a superuser's statements change");
 
 # ---- damage
 my $override = 'SET default_transaction_read_only = off; SET allow_system_table_mods = on';

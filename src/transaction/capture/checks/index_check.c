@@ -32,6 +32,7 @@
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
 #include "base/util/as_other_node.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/internal_query.h"
 #include "base/util/relation_cache.h"
 #include "log/rows/table_rows.h"
@@ -317,20 +318,15 @@ index_check_note_access(ObjectAccessType access, Oid class_id, Oid object_id, vo
 static List *
 add_dependent_relations(List *relids, Oid function)
 {
-	Relation	catalog = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
+	ListCell   *cell;
 
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(ProcedureRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(function));
-	scan = systable_beginscan(catalog, DependReferenceIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		if (((Form_pg_depend) GETSTRUCT(tuple))->classid == RelationRelationId)
-			relids = list_append_unique_oid(relids, ((Form_pg_depend) GETSTRUCT(tuple))->objid);
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
+	foreach(cell, catalog_scan_dependents(ProcedureRelationId, function))
+	{
+		Form_pg_depend dependent = (Form_pg_depend) GETSTRUCT((HeapTuple) lfirst(cell));
+
+		if (dependent->classid == RelationRelationId)
+			relids = list_append_unique_oid(relids, dependent->objid);
+	}
 	return relids;
 }
 

@@ -16,13 +16,11 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
 #include "access/table.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
-#include "utils/fmgroids.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
@@ -30,6 +28,7 @@
 #include "base/catalog/replicated_schemas.h"
 #include "base/catalog/replicated_tables.h"
 #include "base/node/workers.h"
+#include "base/util/catalog_scan.h"
 #include "base/util/compat.h"
 #include "base/util/hook_call.h"
 #include "log/rows/object_names.h"
@@ -51,22 +50,15 @@ read_name(Oid class_id, Oid object_id, Snapshot snapshot, ObjectName *result)
 	Relation	catalog = table_open(class_id, AccessShareLock);
 	TupleDesc	descriptor = RelationGetDescr(catalog);
 	AttrNumber	schema_column = get_object_attnum_namespace(class_id);
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	row;
+	HeapTuple	row = catalog_scan_object(class_id, object_id, snapshot);
 	bool		is_null;
 
-	ScanKeyInit(&key, get_object_attnum_oid(class_id), BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(object_id));
-	scan = systable_beginscan(catalog, get_object_oid_index(class_id), true, snapshot, 1, &key);
-	row = systable_getnext(scan);
 	if (row != NULL)
 	{
 		result->name = *DatumGetName(column_of_row(row, get_object_attnum_name(class_id), descriptor, &is_null));
 		result->schema = schema_column == InvalidAttrNumber ? InvalidOid :
 			DatumGetObjectId(column_of_row(row, schema_column, descriptor, &is_null));
 	}
-	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	return row != NULL;
 }
