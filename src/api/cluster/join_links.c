@@ -11,8 +11,12 @@
 
 #include "api/cluster/join_links.h"
 #include "api/cluster/peer_role.h"
+#include "base/node/config.h"
 #include "base/node/shmem.h"
 #include "base/util/conninfo.h"
+#include "base/util/wait.h"
+#include "base/util/wait_events.h"
+#include "ipc/status/known_nodes.h"
 #include "transaction/remote/link_trial.h"
 
 typedef struct Link
@@ -29,7 +33,19 @@ static const char others_query[] =
 	"SELECT node_name, conninfo, is_leader IS TRUE, is_voter, reachable IS TRUE FROM quorum.nodes"
 	" WHERE node_name <> $1 AND conninfo <> $2 ORDER BY 3 DESC, 1";
 
-/* A join repeats its checks after 08006, until the leader has noticed that the member is down. */
+/* A member that has just stopped counts as reachable for a moment.  Returns whether `observer` has noticed it by then. */
+static bool
+has_stopped(PeerConnection *observer, const char *name)
+{
+	Deadline	deadline = deadline_in_ms(Max(quorum_election_timeout_ms, REPORT_LOST_MS) + REPORT_FRESH_MS);
+
+	while (peer_query(observer, "SELECT 1 FROM quorum.nodes WHERE node_name = $1 AND reachable", 1, &name)->row_count > 0)
+		if (!wait_until(deadline, REPORT_INTERVAL_MS, WAIT_OTHER_NODE))
+			return false;
+	return true;
+}
+
+/* A join repeats its checks after 08006, as while the leader changes. */
 static void
 refuse_link(const char *from, const char *to, const char *conninfo, const char *why, bool may_pass)
 {
@@ -44,8 +60,9 @@ refuse_link(const char *from, const char *to, const char *conninfo, const char *
 					 "role \"%s\".", from, to, from, to, role != NULL ? role : "")));
 }
 
-static void
-check_links_out(const List *links, const char *own_name)
+/* Returns the links without those to members that have stopped. */
+static List *
+check_links_out(List *links, const char *own_name, PeerConnection *observer)
 {
 	List	   *peers = NIL;
 	ListCell   *cell;
@@ -77,10 +94,14 @@ check_links_out(const List *links, const char *own_name)
 		/* A trial of this link alone waits for a busy server, and tells what is wrong. */
 		peer_close(link->peer);
 		trial = link_try_with_retries(link->address, link->name);
-		if (trial.result != LOGIN_WORKS)
+		if (trial.result == LOGIN_WORKS)
+			link->peer = peer_connect(link->address, NULL, link->target, NULL);
+		else if (trial.result != LOGIN_FAILS && has_stopped(observer, link->name))
+			links = foreach_delete_current(links, cell);
+		else
 			refuse_link(own_name, link->name, link->address, trial.why_not, trial.result != LOGIN_FAILS);
-		link->peer = peer_connect(link->address, NULL, link->target, NULL);
 	}
+	return links;
 }
 
 static void
@@ -159,7 +180,7 @@ join_check_links(PeerConnection *member, const char *node_name, const char *conn
 		*link = (Link) {name, address, psprintf("node \"%s\"", name), .checks_back = stores_password || !is_leader};
 		links = lappend(links, link);
 	}
-	check_links_out(links, node_name);
+	links = check_links_out(links, node_name, member);
 	check_links_back(links, node_name, conninfo, stores_password);
 	return links;
 }

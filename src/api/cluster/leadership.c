@@ -18,6 +18,7 @@
 #include "api/cluster/leadership.h"
 #include "api/cluster/membership.h"
 #include "base/node/config.h"
+#include "base/node/identity.h"
 #include "base/node/shmem.h"
 #include "base/util/wait.h"
 #include "ipc/proposals/leader_term.h"
@@ -57,7 +58,7 @@ require_started_member(void)
 
 	require_shared_state();
 	shmem_get_identity(&identity);
-	if (identity.node_id == 0 && has_identity_file())
+	if (identity.node_id == 0)
 		require_leadership();	/* raises an error that the asking node retries */
 	require_membership(&identity);
 }

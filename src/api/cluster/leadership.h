@@ -14,7 +14,7 @@
 /* 25006 unless this node leads: its caller asks again, whoever leads then. */
 extern void require_leadership(void);
 
-/* For requests of other nodes: require_membership(), but 25006 on a former leader that is just restarting. */
+/* For requests of other nodes: require_membership(), but 25006 where the former leader restarts or was replaced. */
 extern void require_started_member(void);
 
 /*

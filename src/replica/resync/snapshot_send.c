@@ -77,6 +77,7 @@ typedef struct SentTable
 	uint64		activated_index;
 	uint64		row_count;
 	List	   *referenced;		/* SentTable, by its foreign keys */
+	List	   *owners;			/* SentTable, of the sequences that its defaults use */
 	bool		is_listed;		/* in the order in which they are sent */
 } SentTable;
 
@@ -273,34 +274,43 @@ find_table(const Sender *sender, Oid relid)
 	return NULL;
 }
 
+static const char references_query[] =
+	"SELECT conrelid, confrelid, 'key' FROM pg_catalog.pg_constraint WHERE contype = 'f' AND conrelid <> confrelid"
+	" UNION ALL SELECT adrelid, owner.refobjid, 'sequence' FROM pg_catalog.pg_attrdef AS a"
+	" JOIN pg_catalog.pg_depend AS use ON (use.classid, use.objid) = (a.tableoid, a.oid)"
+	" JOIN pg_catalog.pg_sequence ON seqrelid = use.refobjid AND use.refclassid = 'pg_catalog.pg_class'::pg_catalog.regclass"
+	" JOIN pg_catalog.pg_depend AS owner ON (owner.classid, owner.objid, owner.refclassid) = (use.refclassid, seqrelid, use.refclassid)"
+	" WHERE owner.refobjid <> adrelid";
+
 static void
 find_references(const Sender *sender)
 {
-	List	   *pairs = internal_query_texts("SELECT conrelid, confrelid FROM pg_catalog.pg_constraint"
-											 " WHERE contype = 'f' AND conrelid <> confrelid", 0, NULL, NULL);
+	List	   *values = internal_query_texts(references_query, 0, NULL, NULL);
 
-	for (int i = 0; i < list_length(pairs); i += 2)
+	for (int i = 0; i < list_length(values); i += 3)
 	{
-		SentTable  *table = find_table(sender, atooid(list_nth(pairs, i)));
-		SentTable  *referenced = find_table(sender, atooid(list_nth(pairs, i + 1)));
+		SentTable  *table = find_table(sender, atooid(list_nth(values, i)));
+		SentTable  *other = find_table(sender, atooid(list_nth(values, i + 1)));
 
-		if (table != NULL && referenced != NULL)
-			table->referenced = lappend(table->referenced, referenced);
+		if (table != NULL && other != NULL && strcmp(list_nth(values, i + 2), "key") == 0)
+			table->referenced = lappend(table->referenced, other);
+		else if (table != NULL && other != NULL)
+			table->owners = lappend(table->owners, other);
 	}
 }
 
 static bool
-refers_to_later_one(const SentTable *table)
+has_later_one(const List *tables)
 {
 	ListCell   *cell;
 
-	foreach(cell, table->referenced)
+	foreach(cell, tables)
 		if (!((SentTable *) lfirst(cell))->is_listed)
 			return true;
 	return false;
 }
 
-/* A table comes after those it refers to.  What refers in a circle is sent as it comes: the client adds foreign keys last. */
+/* A table comes after those that it needs.  A cycle is broken at a foreign key, since the receiver adds those last. */
 static void
 order_tables(Sender *sender)
 {
@@ -312,16 +322,17 @@ order_tables(Sender *sender)
 	{
 		int			before = listed;
 
-		for (int pass = 0; pass < 2 && listed == before; pass++)
+		for (int pass = 0; pass < 3 && listed == before; pass++)
 			for (int i = 0; i < sender->table_count; i++)
 			{
 				SentTable  *table = &sender->tables[i];
 
-				if (table->is_listed || (pass == 0 && refers_to_later_one(table)))
+				if (table->is_listed || (pass < 1 && has_later_one(table->referenced)) ||
+					(pass < 2 && has_later_one(table->owners)))
 					continue;
 				table->is_listed = true;
 				sender->order[listed++] = table;
-				if (pass == 1)
+				if (pass > 0)
 					break;
 			}
 	}

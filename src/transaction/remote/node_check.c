@@ -63,12 +63,6 @@ require_membership(NodeIdentity *identity)
 			 errhint("Call quorum.create_cluster() or quorum.join_cluster() first.")));
 }
 
-bool
-has_identity_file(void)
-{
-	return identity_exists();
-}
-
 void
 refuse_if_member(void)
 {

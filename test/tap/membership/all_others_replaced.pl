@@ -15,13 +15,15 @@ $cluster->wait_applied;
 
 my ($absent, $follower) = $cluster->followers;
 $absent->sql('CREATE TABLE own (id int PRIMARY KEY REFERENCES marked); INSERT INTO own VALUES (1)');
-$absent->stop('fast');
 
-my $number = 3;
+# The first one joins before the leader has noticed that a member is down.
+my @new = map { $cluster->add_instance($_) } qw(n4 n5);
+$_->{outside} = 1 foreach @new;
+$absent->stop('fast');
 foreach my $old ($follower, $leader)
 {
-	my $via = $cluster->wait_for_leader;
-	my $new = $cluster->add_instance('n' . ++$number);
+	my $via = $old == $follower ? $leader : $cluster->wait_for_leader;
+	my $new = shift @new;
 	$cluster->join_node($new, $via);
 	$new->sql(sprintf(q{SELECT quorum.remove_node('%s')}, $old->name), timeout => 90);
 	$old->stop('fast');

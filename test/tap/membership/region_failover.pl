@@ -73,4 +73,45 @@ Region::await_links($n1, $n2, $new);
 is($n1->sql(q{SELECT bool_and(matches), count(*) FROM quorum.verify('account')}), 't|3', 'all copies are equal');
 unlike(slurp_file($_->{log}), qr/hush/, 'the password is not logged') foreach $new, $other, $old;
 
+# ---- a backup from before some migrations
+Lifecycle::stop($other);
+
+sub lose_after
+{
+	my ($migrations) = @_;
+	my $backup = Region::standby_of($new);
+	Lifecycle::stop($backup);
+	$migrations->();
+	Lifecycle::stop($new);
+	$backup->start;
+	Region::promote($backup);
+	return $new = $backup;
+}
+
+lose_after(sub {
+	$n1->sql($_) foreach 'ALTER TABLE account ADD UNIQUE (region)',
+	  q{CREATE TABLE invite (id int PRIMARY KEY, region text REFERENCES account (region)); SELECT quorum.replicate('invite')};
+});
+is(Region::answer($new, [ $replace, 'SELECT count(*) FROM invite' ]) =~ s/\A\s+//r, 0, 'a backup may lack a key that a new table references');
+
+my $upgrade = q{SET quorum.ddl = 'local'; ALTER TABLE account ADD plan int};
+lose_after(sub {
+	$n1->sql('SELECT quorum.suspend_tables()');
+	Region::await($_, q{SELECT count(*) > 0 FROM quorum.problems WHERE problem = 'tables_suspended'}, 't') foreach $n2, $new;
+	$_->sql($upgrade) foreach $n1, $n2, $new;
+	$n1->sql('SELECT quorum.resume_tables()');
+});
+like(Region::answer($new, $replace), qr/resume_tables/, 'one from before an upgrade of the application is told what to do');
+$new->sql($_) foreach $upgrade, 'SELECT quorum.resume_tables()', $replace;
+is($new->voters, 'n1 n2 n3', 'and then takes its place');
+is($new->sql('SELECT count(*), count(plan) FROM account JOIN invoice ON id = account'), '3|0', 'with its local rows');
+
+# ---- a new server, when tables use each other's sequences
+$new->sql(q{CREATE TABLE staff (id serial PRIMARY KEY); SELECT quorum.replicate('staff')});
+Region::await($n1, 'SELECT count(*) FROM staff', 0);
+$n1->sql(q{CREATE TABLE boss (LIKE staff INCLUDING ALL); SELECT quorum.replicate('boss')});
+my $n4 = Region::server('n4');
+$n4->sql(Region::call('join', 'n4', $n1));
+is($n4->sql('INSERT INTO boss DEFAULT VALUES RETURNING id > 0'), 't', "a table that uses a later one's sequence is copied");
+
 done_testing();

@@ -154,6 +154,8 @@ $n2->run_or_die(qw(pg_basebackup --no-sync --checkpoint=fast -h), $n2->{home}, '
 $n2->kill9;
 $n2->{data} = "$n2->{home}/backup";
 $n2->start;
+is($n2->sql(q{DO $$BEGIN PERFORM quorum.request_transfer(0); EXCEPTION WHEN read_only_sql_transaction THEN END$$; SELECT 'retry'}),
+	'retry', 'a node that still takes it for the leader is told to ask again');
 $n1->ctl_is([ 'remove', $n1->server, 'n2' ], 0, qr/remove n2/, 'the old member is removed');
 $n1->sql('INSERT INTO account VALUES (10)');
 $n2->ctl_is([ $n2->join_through($n1) ], 0, qr/n2 is a voter/, 'the backup joins as it is');
