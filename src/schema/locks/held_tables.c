@@ -324,6 +324,7 @@ lock_all_or_none(const HeldTable *tables, int count)
 static void
 lock_tables(HeldTable *tables, int count)
 {
+	set_for_now("deadlock_timeout", NO_DEADLOCK_TIMEOUT);
 	for (int deadlocks = 0;; deadlocks++)
 	{
 		int			locked;
@@ -396,9 +397,10 @@ await_holders_of(Oid relid, LOCKMODE mode, bool only_users)
 static void
 await_holders(const HeldTable *tables, int count)
 {
+	set_for_now("deadlock_timeout", NO_DEADLOCK_TIMEOUT);
 	for (int i = 0; i < count; i++)
 	{
-		Oid			relid = get_relname_relid(tables[i].name, get_namespace_oid(tables[i].schema_name, true));
+		Oid			relid = relation_in_schema(tables[i].schema_name, tables[i].name);
 		bool		is_marked = relation_is_marked_or_suspended(relid);
 		List	   *relids = list_make1_oid(relid);
 		ListCell   *cell;
@@ -448,7 +450,6 @@ begin_waits(int timeout_ms)
 	int			level = NewGUCNestLevel();
 
 	set_for_now("lock_timeout", psprintf("%d", timeout_ms));
-	set_for_now("deadlock_timeout", NO_DEADLOCK_TIMEOUT);
 	watch_connection();
 	return level;
 }
@@ -512,6 +513,7 @@ quorum_hold_tables(PG_FUNCTION_ARGS)
 		await_holders(tables, count);
 	else
 	{
+		/* These waits have no timer, so they need the server's own check for deadlocks. */
 		replicated_schemas_lock_ddl(ShareLock);
 		(void) replicated_schemas_lock(RowExclusiveLock);
 		lock_tables(tables, count);

@@ -190,6 +190,20 @@ beside_write("BEGIN; $add_key");
 is(outcome_of($work, 'COMMIT'), '40001', 'and one that is left idle does not hold up the log');
 $other->sql('DROP TABLE bill');
 
+# ---- a deadlock at a server's schema change lock, after the other party has made its only check
+my ($n1, $n2) = $cluster->nodes;
+$_->sql('CREATE TABLE copy (id int PRIMARY KEY)') foreach $n1, $n2;
+my ($waiter, $marker) = map { WaitingSession->new($_) } $n1, $n2;
+$marker->run(q{BEGIN; SELECT quorum.replicate('copy')});
+$waiter->run(q{BEGIN; SET LOCAL deadlock_timeout = '1h'; ALTER TABLE flag ADD x int});
+$waiter->send('LOCK copy');
+$n1->poll_query_until('postgres', 'SELECT count(*) > 0 FROM pg_locks WHERE NOT granted AND pid = ' . $waiter->backend_pid);
+is(outcome_of($marker, q{SET LOCAL statement_timeout = '30s'; ALTER TABLE plan ADD x int}), '40P01', 'the deadlock is found');
+$marker->run('ROLLBACK');
+is($waiter->outcome, '00000', 'and the other migration goes on');
+$waiter->run('ROLLBACK');
+$_->finish foreach $waiter, $marker;
+
 # ---- single-primary mode
 $cluster->set_writes('leader');
 $_->finish foreach $migration, $work;
