@@ -122,6 +122,63 @@ $origin->sql(q{
 	DELETE FROM users WHERE id = 6 RETURNING reload(7)});
 is(feeds(6, 7), '- 7', 'one statement can have changes of both kinds');
 
+# The node's report of its doubt comes later than the next statement, and the third server has no key to warn it.
+foreach my $writer ($origin, $third)
+{
+	QuorumCluster::wait_until('the doubt to end', sub { !$node->sql('SELECT count(*) FROM quorum.doubtful_table') });
+	my $index = $origin->sql('UPDATE users SET name = name WHERE id = 21; SELECT quorum.last_commit_index()');
+	$writer->poll_query_until('postgres', "SELECT min(applied_index) >= $index FROM quorum.nodes");    # a newer report
+	my $session = WaitingSession->new($writer);
+	$node->without_apply(sub {
+		$origin->sql('SET session_replication_role = replica; DELETE FROM users WHERE id = 21');
+		$session->run('SELECT count(*) FROM users');
+		$session->send(q{INSERT INTO users VALUES (21, 'new')});
+		$session->wait_until_waiting_or_done;
+	});
+	is($session->outcome, '23503', 'a key that was just deleted without its actions is refused on ' . $writer->name);
+	$session->finish;
+	$origin->sql(q{SET session_replication_role = replica; INSERT INTO users VALUES (21, 'old')});
+}
+
+QuorumCluster::wait_until('the doubt to end', sub { !$node->sql('SELECT count(*) FROM quorum.doubtful_table') });
+$cluster->wait_applied;
+$origin->poll_query_until('postgres', 'SELECT min(applied_index) >= ' .
+	  $origin->sql('UPDATE users SET name = name WHERE id = 21; SELECT quorum.last_commit_index()') . ' FROM quorum.nodes');
+$node->without_apply(sub {
+	$origin->sql('SET session_replication_role = replica; INSERT INTO tally VALUES (-7)');
+	is($third->sqlstate(q{SELECT FROM tally; SET statement_timeout = '20s'; INSERT INTO users VALUES (777, 'new')}), '',
+		'a load without actions makes no writer wait for a slow server');
+});
+$origin->sql('DELETE FROM tally WHERE n = -7; DELETE FROM users WHERE id = 777');
+
+$node->sql(q{CREATE TABLE login (id int PRIMARY KEY, mail text UNIQUE); INSERT INTO login VALUES (1, 'a');
+	SELECT quorum.replicate('login'); CREATE TABLE session (login int REFERENCES login)});
+is($node->sql(q{SET session_replication_role = replica; UPDATE login SET mail = 'b' \; COMMIT \;
+	SELECT count(*) FROM quorum.doubtful_table WHERE relation = 'login'::regclass}), 0,
+	'a column that no key references causes no doubt');
+
+# ---- a trigger's statements have ends of their own
+
+$origin->sql(q{
+	CREATE FUNCTION renew() RETURNS trigger LANGUAGE plpgsql
+		AS $$BEGIN DELETE FROM users WHERE id = 50; INSERT INTO users VALUES (50, 'new'); RETURN NULL; END$$;
+	CREATE TRIGGER renew AFTER INSERT ON tally FOR EACH ROW EXECUTE FUNCTION renew()});
+$node->sql('CREATE TABLE loan (id int REFERENCES users); INSERT INTO loan VALUES (50)');
+$origin->refuses('a key that a trigger deletes and inserts again', 'INSERT INTO tally VALUES (-1)', '23503', qr/on table "loan"/);
+$origin->sql('DROP TRIGGER renew ON tally');
+
+# ---- a writer that has only just started
+
+foreach my $round (1 .. 3)
+{
+	$third->restart;
+	my $outcome = $third->sqlstate(q{
+		DO $$BEGIN WHILE NOT quorum.is_writer() LOOP PERFORM pg_sleep(0.001); END LOOP; END$$;
+		DELETE FROM users WHERE id = 50});
+	is($outcome, '23503', 'a server asks the others as soon as it can write');
+}
+$node->sql('DROP TABLE loan');
+
 # ---- rivals
 
 # Each holds its own row, and waits for the other's on the other's server.
@@ -199,6 +256,13 @@ $origin->sql(q{SELECT quorum.unreplicate('player')});
 $origin->sql('INSERT INTO player VALUES (1, 1)');
 $third->refuses('a key that unreplicate() has just made local', 'DELETE FROM team', '23503', qr/on table "player"/);
 kill('CONT', $checker);
+
+$origin->sql(q{CREATE TABLE fan (id int PRIMARY KEY, team int REFERENCES team ON DELETE CASCADE);
+	INSERT INTO team VALUES (2); INSERT INTO fan VALUES (1, 2); SELECT quorum.replicate('fan')});
+$origin->sql(q{SELECT quorum.unreplicate('fan')});
+$cluster->wait_applied;
+is($third->sqlstate('DELETE FROM team WHERE id = 2'), '', 'the read-only copies that it leaves prevent no deletion');
+$cluster->all_show('SELECT count(*) FROM fan', 0, 'and their keys cascade');
 
 # ---- without a worker, nothing would keep new references out until the commit
 

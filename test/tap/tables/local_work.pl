@@ -255,9 +255,9 @@ $node->sql(q{
 	CREATE TABLE pair_rest PARTITION OF pair DEFAULT;
 	INSERT INTO pair VALUES ('a', 1), ('b', 2), (NULL, 7)});
 $node->sql('SET session_replication_role = replica; DELETE FROM marked WHERE id = 2');
-$leader->sql(q{SELECT FROM quorum.verify('marked')});
 ok($leader->poll_query_until('postgres', "SELECT node_name, detail ~ '^pair_name_code_fkey on public.pair_rest: SELECT' FROM ($problems) p",
-		$node->name . '|t'), 'a table check reports the key that has orphans, and no other');
+		$node->name . '|t'), 'the server that has deleted reports the key that has orphans, and no other');
+$node->refuses('their key', q{INSERT INTO marked (id, name, code) VALUES (2, 'b', 2)}, '23503', qr/orphaned rows/);
 $node->sql('DELETE FROM pair WHERE code = 2');
 ok($leader->poll_query_until('postgres', "SELECT NOT EXISTS ($problems)"), 'the report ends when they are gone');
 

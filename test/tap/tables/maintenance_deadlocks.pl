@@ -76,5 +76,19 @@ $deletion->wait_until_waiting_or_done;
 $client->run('COMMIT');
 is($deletion->outcome, '23503', 'a server that retries an entry still confirms the deletion of a key');
 
+# One that has really stopped holds up a deletion only until it lags.
 $_->finish foreach $reindex, $client, $deletion;
+$_->sql(q{CREATE TYPE mood AS ENUM ('good')}) foreach grep { $_ != $node } $cluster->nodes;
+$node->stop;
+$writer->sql('ALTER TABLE t ADD mood mood');
+$node->start;
+QuorumCluster::wait_until('the writer to see the stop', sub {
+	$writer->sql(q{SELECT count(*) FROM quorum.nodes WHERE last_error LIKE '%mood%'}) });
+is($writer->sqlstate('SET quorum.commit_timeout = 0; DELETE FROM u') || 'ok', 'ok', 'a server that cannot apply is absent');
+$node->sql(q{CREATE TYPE mood AS ENUM ('good'); SELECT pg_reload_conf()});
+$cluster->wait_applied;
+QuorumCluster::wait_until('the orphan to be reported', sub {
+	$node->sql(q{SELECT count(*) FROM quorum.problems WHERE problem = 'orphaned_rows'}) });
+is($node->sql('DELETE FROM own RETURNING id'), 1, 'it keeps and reports its orphan');
+
 done_testing();

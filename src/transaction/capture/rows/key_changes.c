@@ -34,6 +34,7 @@ typedef struct Statement
 {
 	uint64		rows_before;	/* row operations that were captured when it began */
 	bool		changes_keys;
+	bool		removes_keys;	/* with their actions */
 	IdSet		quiet_tables;
 } Statement;
 
@@ -44,6 +45,8 @@ static int	capacity = 0;
 static KeyChanges changes;
 static bool has_changes = false;
 static bool has_truncated = false;
+static bool has_quiet_removals = false;	/* of keys, without their actions */
+static IdSet doubtful;			/* the OIDs of the tables where that may concern this node's own keys */
 
 static void
 put_end(uint64 row_count, const IdSet *quiet_tables)
@@ -81,14 +84,14 @@ key_changes_end_statement(int depth, uint64 captured_rows)
 
 	if (statement == NULL || !statement->changes_keys)
 		return;
-	statement->changes_keys = false;
+	statement->changes_keys = statement->removes_keys = false;
 
 	/*
-	 * An outer statement with captured keys is firing its AFTER triggers, among which the actions of
+	 * An outer statement that has removed keys is firing its AFTER triggers, among which the actions of
 	 * foreign keys come first.  So its actions must precede ours, and its end serves for both.
 	 */
 	for (int outer = 0; outer < depth && statement->quiet_tables.count == 0; outer++)
-		if (statements[outer].changes_keys && statements[outer].quiet_tables.count == 0)
+		if (statements[outer].removes_keys && statements[outer].quiet_tables.count == 0)
 			return;
 	Assert(captured_rows > statement->rows_before);
 	put_end(captured_rows - statement->rows_before, &statement->quiet_tables);
@@ -156,17 +159,24 @@ is_quiet(Relation table)
 void
 key_changes_note_row(int depth, Relation table, TupleTableSlot *old_row, TupleTableSlot *new_row)
 {
-	uint64		table_id = depth >= 0 && depth < capacity ? id_of_marked(table) : 0;
+	uint64		table_id = id_of_marked(table);
+	Statement  *statement = depth >= 0 && depth < capacity ? &statements[depth] : NULL;
 
 	if (table_id == 0 || (old_row != NULL && new_row != NULL && !changes_key(table, old_row, new_row)))
 		return;
-	statements[depth].changes_keys = true;
-	if (is_quiet(table))
+	if (statement != NULL)
+		statement->changes_keys = true;
+	if (statement == NULL || is_quiet(table))
 	{
-		(void) id_set_add(&statements[depth].quiet_tables, table_id);
+		if (statement != NULL)
+			(void) id_set_add(&statement->quiet_tables, table_id);
+		has_quiet_removals |= old_row != NULL;
+		if (old_row != NULL && (new_row == NULL || changes_referenced_key(table, old_row, new_row)))
+			(void) id_set_add(&doubtful, RelationGetRelid(table));
 		return;
 	}
 	has_changes = true;
+	statement->removes_keys |= old_row != NULL;
 	if (old_row != NULL)
 		table_set_add(&changes.removed, table_id);
 	if (new_row == NULL)
@@ -204,10 +214,24 @@ key_changes_get(void)
 	return has_changes ? &changes : NULL;
 }
 
+pg_attribute_hot bool
+key_changes_have_quiet_removals(void)
+{
+	return has_quiet_removals;
+}
+
+pg_attribute_hot void
+key_changes_note_doubts(void)
+{
+	for (int i = 0; i < doubtful.count; i++)
+		table_note_doubt((Oid) doubtful.ids[i]);
+}
+
 pg_attribute_hot void
 key_changes_forget(void)
 {
+	doubtful = (IdSet) {0};
 	if (has_changes)
 		memset(&changes, 0, sizeof(changes));
-	has_changes = has_truncated = false;
+	has_changes = has_truncated = has_quiet_removals = false;
 }

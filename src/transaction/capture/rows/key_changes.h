@@ -40,6 +40,10 @@ extern void key_changes_end_truncation(void);
 /* NULL if the transaction has changed no key. */
 extern const KeyChanges *key_changes_get(void);
 
+/* Has it removed keys without their actions?  Then the second makes those tables doubtful here, as apply does elsewhere. */
+extern bool key_changes_have_quiet_removals(void);
+extern void key_changes_note_doubts(void);
+
 extern void key_changes_forget(void);
 
 #endif							/* QUORUM_KEY_CHANGES_H */
