@@ -13,6 +13,7 @@
 #include "base/util/own_locks.h"
 #include "transaction/prepared/block_commit.h"
 #include "transaction/prepared/local_writes.h"
+#include "transaction/reads/late_barrier.h"
 #include "transaction/sessions/doom_message.h"
 #include "transaction/sessions/idle_abort.h"
 
@@ -66,7 +67,6 @@ static void
 commit(bool chains, XactCallback steps)
 {
 	bool		had_savepoint = IsSubTransaction();
-	Portal		portal = ActivePortal;
 	SavedTransactionCharacteristics saved;
 
 	/* This is how CommitTransaction() begins.  No code of users runs after it. */
@@ -77,7 +77,6 @@ commit(bool chains, XactCallback steps)
 	while (PreCommit_Portals(false));
 
 	SaveTransactionCharacteristics(&saved);
-	ActivePortal = NULL;		/* as in any commit that ends a statement; PortalRun() restores it at an error */
 	steps_are_running = true;
 	steps(XACT_EVENT_PRE_COMMIT, NULL);
 	steps_are_running = false;
@@ -89,13 +88,13 @@ commit(bool chains, XactCallback steps)
 	}
 	CommitTransactionCommand();
 	steps_have_run = false;
-	ActivePortal = portal;
 	leave_empty_transaction(had_savepoint, chains, &saved);
 }
 
 bool
 block_commit(const TransactionStmt *statement, XactCallback steps)
 {
+	Portal		portal = ActivePortal;
 	volatile bool is_ours = false;
 
 	if (statement->kind != TRANS_STMT_COMMIT || !IsTransactionBlock() || !IsTransactionState() ||
@@ -106,6 +105,13 @@ block_commit(const TransactionStmt *statement, XactCallback steps)
 	block_is_open = true;
 	idle_abort_note_block_end(true);
 	doom_message_watch_statement();
+
+	/*
+	 * As in any commit that ends a statement, so that all deferred triggers share one wait for the log.  PortalRun()
+	 * restores the portal at an error.
+	 */
+	statement_begin();
+	ActivePortal = NULL;
 	PG_TRY();
 	{
 		is_ours = may_be_mixed();
@@ -120,6 +126,7 @@ block_commit(const TransactionStmt *statement, XactCallback steps)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	ActivePortal = portal;
 	block_is_open = false;
 	idle_abort_note_block_end(is_ours);
 	return is_ours;

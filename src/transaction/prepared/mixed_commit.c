@@ -147,6 +147,14 @@ set_local(const char *name, const char *value)
 	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, ERROR, false);
 }
 
+/* See suspend_lock_timeout() in commit_gate.c.  That cannot be used here, since SET and its undoing would overwrite it. */
+static void
+stop_lock_timeout(void)
+{
+	if (LockTimeout != 0)
+		set_local("lock_timeout", "0");
+}
+
 /* The session's defaults and limits are meant for its own transactions. */
 static void
 start_internal_transaction(void)
@@ -225,6 +233,7 @@ mixed_commit_prepare(PreparedId id)
 	own.user = GetUserId();
 	own.reverts_settings = settings != NIL;
 	changed_settings_revert(settings);
+	stop_lock_timeout();
 	if (strcmp(token, quorum_token) != 0)
 		set_local("quorum.token", token);
 	if (timeout_ms != quorum_commit_timeout_ms)
@@ -264,6 +273,7 @@ mixed_commit_finish(void)
 	CommitTransactionCommand();
 
 	start_internal_transaction();
+	stop_lock_timeout();
 	if (synchronous_commit != own.synchronous_commit)
 		set_local("synchronous_commit", levels[own.synchronous_commit]);
 	pending_notifications_send();

@@ -102,6 +102,8 @@ works('SET stays, and SET LOCAL does not', qq{
 	SET app.tenant = 1; SET work_mem = '5MB'; BEGIN; SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; $BOTH; CREATE ROLE hired;
 	SET app.tenant = 2; SET LOCAL app.tenant = 3; RESET work_mem; SET SESSION AUTHORIZATION hired; COMMIT;
 	SELECT (current_user, session_user, current_setting('app.tenant'), current_setting('work_mem')) = ('hired', 'hired', '2', '4MB')});
+works('SET lock_timeout stays', qq{
+	SET lock_timeout = '1min'; BEGIN; SET lock_timeout = '2min'; $BOTH; COMMIT; SELECT current_setting('lock_timeout') = '2min'});
 works('a held cursor', "BEGIN; DECLARE held CURSOR WITH HOLD FOR SELECT true; $BOTH; COMMIT; FETCH held");
 works('a procedure', "DO \$\$DECLARE r record; BEGIN FOR r IN SELECT 1 LOOP $BOTH; COMMIT; END LOOP; END\$\$; SELECT true");
 works('one statement', 'WITH w AS (INSERT INTO own VALUES (#)) INSERT INTO shared VALUES (#); SELECT true');
@@ -143,6 +145,36 @@ is(parts() . was_prepared(), '11t', 'commits both parts');
 
 is_refused('LISTEN', 'SELECT', 'LISTEN news; NOTIFY news');
 is_refused('an exported snapshot', 'SELECT', 'SELECT pg_export_snapshot()');
+
+# ---- deferred checks share one wait for the log
+
+$other->sql('CREATE TABLE visit (id int REFERENCES shared INITIALLY DEFERRED)');
+my $reads = 'SELECT linearizable_reads FROM quorum.stats';
+my $reads_before = $other->sql($reads);
+$other->sql('BEGIN; INSERT INTO visit SELECT 1 FROM generate_series(1, 1000); COMMIT');
+cmp_ok($other->sql($reads) - $reads_before, '<', 100, 'COMMIT does not wait for each row');
+
+# ---- an entry that only moves a sequence has no outcome to look up
+
+$node->sql(q{CREATE SEQUENCE ticket OWNED BY shared.id});
+foreach my $is_canceled (0, 1)
+{
+	my $timeout = $is_canceled ? '1min' : '1s';
+	my $drawer = WaitingSession->new($node);
+	$cluster->wait_applied;
+	$drawer->run(qq{BEGIN; INSERT INTO own VALUES (-nextval('ticket')); SET quorum.commit_timeout = '$timeout'});
+	$other->sigstop;
+	$drawer->send('COMMIT');
+	if ($is_canceled)
+	{
+		$drawer->wait_until_waiting_or_done;
+		$node->sql('SELECT pg_cancel_backend(' . $drawer->backend_pid . ')');
+	}
+	is($drawer->outcome, $is_canceled ? '57014' : '40001', 'local work with a shared number that reaches no quorum is rolled back');
+	$other->sigcont;
+	$drawer->finish;
+}
+is($node->sql('SELECT count(*) FROM own WHERE id < 0'), 0, 'as the error says');
 
 # ---- users' two-phase commit
 
