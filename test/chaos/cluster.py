@@ -83,7 +83,7 @@ class Cluster:
         self.database = 'postgres' if not layout.instance else ODD_DATABASE if layout.odd_names else 'app'
         self.owner = ODD_OWNER if layout.odd_names else 'app'
         self.writes = layout.writes
-        self.was_multi_primary = layout.writes == 'any'
+        self.has_changed_writes = False
         self.may_copy = set(self.nodes)     # the nodes that were told to copy the tables
         self.damaged = {}                   # for each node, the keys of the rows that it has lost
         self.blocked = set()                # the nodes on which a local view has blocked a migration

@@ -581,7 +581,7 @@ def follower_lease(nemesis, node):
 def write_mode(nemesis, node):
     cluster = nemesis.cluster
     if leader := cluster.leader():
-        cluster.was_multi_primary = True
+        cluster.has_changed_writes = True
         cluster.writes = 'any' if cluster.writes == 'leader' else 'leader'
         leader.attempt(f"SELECT quorum.set_writes('{cluster.writes}')")
 

@@ -160,7 +160,7 @@ class Client:
             if statement.text.startswith('UPDATE acct') and self.session.rows_changed != 1:
                 self.session.sql('SELECT 1 / 0')
             if 'INTO numbers' in statement.text or ("nextval('loose')" in statement.text and not (
-                    self.cluster.was_multi_primary or self.cluster.layout.setup == 'marked')):
+                    self.cluster.has_changed_writes or self.cluster.layout.setup == 'marked')):
                 numbers.append((statement.text, rows[0][0]))
         return numbers
 

@@ -11,9 +11,11 @@
  */
 #include "postgres.h"
 
+#include "catalog/dependency.h"
 #include "common/hashfn.h"
 #include "executor/tuptable.h"
 #include "libpq/pqformat.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -177,6 +179,7 @@ table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count)
 {
 	StringInfoData control;
 	CatalogBracket bracket;
+	ListCell   *cell;
 
 	catalog_bracket_open(&bracket); /* the other nodes do the same when they apply the operation */
 	replicated_table_activate_locally(relation_id, table_id, row_count);
@@ -184,6 +187,10 @@ table_copy_activate(Oid relation_id, uint64 table_id, uint64 row_count)
 	table_history_store_marking(table_id);
 	catalog_bracket_close(&bracket);
 	local_keys_note_marking(relation_id);
+
+	/* COMMIT sends the positions of the sequences that are locked like this, also of those that no default uses. */
+	foreach(cell, getOwnedSequences(relation_id))
+		LockRelationOid(lfirst_oid(cell), RowExclusiveLock);
 	initStringInfo(&control);
 	writeset_put_table_activate(&control, table_id, row_count);
 	capture_add_control(control.data, control.len, table_id, relation_id);

@@ -94,6 +94,9 @@ extern void interleaving_settle(void);
 /* Is the sequence interleaved? */
 extern bool sequence_is_interleaved(Form_pg_sequence form);
 
+/* The MAXVALUE that keeps it interleaved when it gets a narrower type. */
+extern int64 interleaving_maximum_as(Form_pg_sequence form, Oid type);
+
 /* Returns the last value of the share at or before `value`.  From there the next one is past `value`. */
 extern int64 interleaving_lowest_position(Form_pg_sequence form, int64 value);
 

@@ -706,7 +706,7 @@ move_place(SequencePlace *place, void *context)
 
 	to.value = Max(form->seqmin, Min(form->seqmax, to.value));
 	if (move->is_multi_primary && !move->is_exact && to.is_called)
-		return advance_place(place, &(Goal) {form, to.value, true});
+		return advance_place(place, &(Goal) {form, to.value, !interleaving_is_in_force()});
 	if (sequence_is_interleaved(form))
 		to.value = interleaving_next_value(form, to.value);
 	else if (move->is_multi_primary)

@@ -75,6 +75,9 @@ $n2->without_apply(sub {
 	is(outcome($two, 'SELECT pg_advisory_xact_lock(1); INSERT INTO own DEFAULT VALUES'), '00000', 'local work does not wait');
 });
 
+$one->run(q{BEGIN; INSERT INTO booking VALUES (1000); SELECT setval('booking_id_seq', 1001, false); COMMIT});
+cmp_ok(draw($two, 'booking'), '>', 1000, 'a load can set the next number of all servers');
+
 # ---- other writes that must not overtake apply
 
 $cluster->wait_applied;
@@ -134,6 +137,7 @@ foreach my $table (@custom)
 $_->run(q{BEGIN; SELECT nextval('limited_seq')}) foreach $one, $two;
 $one->run('COMMIT');
 is(outcome($two, 'COMMIT'), '40001', 'the same goes for nextval() alone');
+is(join(' ', map { $_->run(q{SELECT nextval('limited_seq')}) } $two, $one), '8 9', 'which wastes no values either');
 $_->run('BEGIN ISOLATION LEVEL SERIALIZABLE; TABLE ident; INSERT INTO limited DEFAULT VALUES') foreach $one, $neighbor;
 is(outcome($_, 'COMMIT'), '00000', 'sessions of one server do not conflict') foreach $neighbor, $one;
 
@@ -159,9 +163,33 @@ foreach my $case (
 is(outcome($one, "BEGIN; $for_local_row; INSERT INTO booking DEFAULT VALUES; COMMIT"), '00000', 'but it may feed a local table');
 is(outcome($one, q{BEGIN; CREATE SEQUENCE scratch; UPDATE booking SET show = nextval('scratch'); DROP SEQUENCE scratch; COMMIT}),
 	'00000', 'and a migration may number rows with one that it drops');
+my $drawn = $n1->sql(q{SELECT nextval('free')});
 $n1->sql('ALTER SEQUENCE free OWNED BY booking.show');
-my @shared = map { $_->sql($numbered) } $n1, $n2, $n1;
-ok($shared[0] < $shared[1] && $shared[1] < $shared[2], 'once a column owns it, the servers share it');
+is(join(' ', map { $_->sql($numbered) - $drawn } $n2, $n1, $n2), '1 2 3', 'once a column owns it, the servers share it');
+
+$n1->sql(q{CREATE TABLE loaded (id serial PRIMARY KEY, number int); CREATE SEQUENCE loaded_number OWNED BY loaded.number;
+	INSERT INTO loaded SELECT g, nextval('loaded_number') FROM generate_series(1, 100) AS g;
+	SELECT setval('loaded_id_seq', 101, false)});
+$n1->sql(q{SELECT quorum.replicate('loaded')});
+is($n2->sql(q{INSERT INTO loaded (number) VALUES (nextval('loaded_number')) RETURNING id > 100, number}), 't|101',
+	'a marking shares the positions of all sequences that the table owns');
+
+$_->sql('CREATE SEQUENCE prepared') foreach $cluster->nodes;
+$n1->sql(q{SELECT setval('prepared', 501, false); ALTER TABLE loaded ALTER number SET DEFAULT nextval('prepared')});
+cmp_ok($n2->sql('INSERT INTO loaded DEFAULT VALUES RETURNING number'), '>', 500, 'and a new default that of its sequence');
+
+# ---- the MAXVALUE of interleaving is in no migration's way
+
+my $shape = q{SELECT seqtypid::regtype, seqincrement FROM pg_sequence WHERE seqrelid = 'ident_id_seq'::regclass};
+foreach my $type (qw(bigint integer smallint integer))
+{
+	is($n1->sqlstate("ALTER TABLE ident ALTER id TYPE $type"), '', "an identity becomes $type");
+	$cluster->all_show($shape, "$type|4", 'and stays interleaved');
+}
+$n1->sql('ALTER TABLE ident ALTER id SET INCREMENT BY 8');
+$cluster->wait_applied;
+$_->sql('SELECT FROM ident; INSERT INTO ident DEFAULT VALUES') foreach $cluster->nodes;
+$cluster->all_show($shape, 'integer|8', 'its own increment is not taken for a number of servers');
 
 # ---- advisory locks
 

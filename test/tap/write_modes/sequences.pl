@@ -197,6 +197,23 @@ is(next_on($follower, 'ring'), 6, 'followers wrap around with a cycling sequence
 	is(next_on($follower, 'free'), 4, 'setval() moves it back on all nodes');
 	$session->value(q{BEGIN; SAVEPOINT s; SELECT setval('free', 1); RELEASE s; SAVEPOINT s; ROLLBACK TO s; COMMIT});
 	is(next_on($follower, 'free'), 2, 'also if other work is rolled back to a savepoint');
+
+	my $rival = WireClient->new($follower);
+	$_->value(q{BEGIN; SELECT nextval('free')}) foreach $session, $rival;
+	$session->value('COMMIT');
+	is($rival->query('COMMIT'), '40001 I', 'of two nodes that draw the same value from it, one fails');
+	is(join(' ', map { $_->value(q{SELECT nextval('free')}) } $rival, $session, $session, $rival),
+		'3 4 5 6', 'in turn, they get the values that one server would give');
+	$session->value(q{BEGIN; SELECT nextval('free')});
+	$rival->value(q{SELECT nextval('copied')});
+	is($session->query('COMMIT'), '00000 I', 'different sequences do not conflict');
+	$session->value(q{BEGIN; CREATE SEQUENCE blocks INCREMENT 50; SELECT setval('blocks', 1000); COMMIT});
+	cmp_ok(next_on($follower, 'blocks'), '>=', 1050, 'setval() is shared in the transaction that creates the sequence');
+	$_->value(q{BEGIN; SELECT nextval('blocks')}) foreach $session, $rival;
+	$session->value('COMMIT');
+	is($rival->query('COMMIT'), '40001 I', 'two nodes cannot draw blocks of keys that overlap');
+	$rival->close;
+
 	draw('orders_id_seq', 500);
 	$session->value(q{SELECT setval('orders_id_seq', 100)});
 	my @next = map { next_on($_, 'orders_id_seq') } $leader, $follower;

@@ -1,6 +1,6 @@
 /*
  * sequence_order.c
- *	  In multi-primary mode, the values of a sequence that feeds a replicated table rise, and never repeat.
+ *	  In multi-primary mode, the values of a replicated sequence rise, and never repeat.
  *
  * Values rise
  * -----------
@@ -17,7 +17,8 @@
  * Values never repeat
  * -------------------
  * An interleaved sequence has other values on each node (log/sequences/interleaving.h).  One with its
- * own INCREMENT, MAXVALUE or CYCLE does not, whether or not a column owns it.  For those:
+ * own INCREMENT, MAXVALUE or CYCLE does not, nor does one of a replicated schema that feeds no column.
+ * For those:
  *
  *	 3. A transaction that has used the sequence always has an entry, with a key that conflicts with the
  *		same key from any other node.  Its base is an index that was applied before the first value.
@@ -28,9 +29,9 @@
  * transaction, which has committed by rule 4, and so the same argument covers it.  For a cycling
  * sequence "past" means nothing, so its entries set the other nodes to exactly their position.
  *
- * A sequence that belongs to no table is each node's own, and nothing shows where its values go.  So a
- * transaction that has drawn from one cannot insert or update marked rows, unless the statements that name
- * the sequence write local tables only.  A value from an earlier transaction is like any other constant.
+ * Outside the replicated schemas, a sequence of no table is each node's own, and nothing shows where its values
+ * go.  So a transaction that has drawn from one cannot insert or update marked rows, unless the statements that
+ * name the sequence write local tables only.  A value from an earlier transaction is like any other constant.
  *
  * Any release applies and certifies these entries, but a member that runs 1.5 follows no rule itself.
  *
@@ -58,6 +59,7 @@
 #include "base/util/compat.h"
 #include "base/util/compat_query.h"
 #include "base/util/own_locks.h"
+#include "base/util/relation_name.h"
 #include "ipc/proposals/turn.h"
 #include "log/sequences/interleaving.h"
 #include "log/sequences/sequences.h"
@@ -205,16 +207,25 @@ sequence_order_check_unowned(const FormData_pg_sequence *definition)
 
 /* ---- rules 3 and 4 ---- */
 
-/* Returns the fed table whose ID names the sequence's key on all nodes, or NULL if it needs none. */
-static const ReplicatedTable *
-table_of_key(const FormData_pg_sequence *definition)
+static bool
+needs_key(const FormData_pg_sequence *definition)
 {
-	Oid			table;
+	return interleaving_is_in_force() && !sequence_is_interleaved((Form_pg_sequence) definition) &&
+		sequence_scope(definition->seqrelid) == SEQUENCE_REPLICATED;
+}
 
-	if (!interleaving_is_in_force() || sequence_is_interleaved((Form_pg_sequence) definition))
-		return NULL;
-	table = sequence_fed_table(definition->seqrelid);
-	return OidIsValid(table) ? replicated_table_by_relid(table) : NULL;
+/* What stands for the sequence on all nodes: the ID of the table that it feeds, or else its name. */
+static uint64
+shared_id(Oid sequence)
+{
+	Oid			relid = sequence_fed_table(sequence);
+	const ReplicatedTable *table = OidIsValid(relid) ? replicated_table_by_relid(relid) : NULL;
+	const char *name;
+
+	if (table != NULL)
+		return table->table_id;
+	name = qualified_name_of(sequence);
+	return hash_bytes_extended((const unsigned char *) name, (int) strlen(name), SEQUENCE_KEYS);
 }
 
 /* PostgreSQL can only discard the caches of all sequences, together with currval(). */
@@ -225,8 +236,7 @@ forget_uncertified_values(void)
 	ListCell   *cell;
 
 	foreach(cell, uncertified)
-		if (sequence_definition(lfirst_oid(cell), &definition) && definition.seqcache > 1 &&
-			table_of_key(&definition) != NULL)
+		if (sequence_definition(lfirst_oid(cell), &definition) && definition.seqcache > 1 && needs_key(&definition))
 			ResetSequenceCaches();
 	list_free(uncertified);
 	uncertified = NIL;
@@ -279,13 +289,14 @@ sequence_order_note_start(bool may_draw)
 bool
 sequence_order_certify(const FormData_pg_sequence *definition, int64 position)
 {
-	const ReplicatedTable *table = table_of_key(definition);
 	uint64		step = definition->seqincrement > 0 ? (uint64) definition->seqincrement :
 		-(uint64) definition->seqincrement;
 	VersionedKeys *keys;
+	uint64		id;
 
-	if (table == NULL)
+	if (!needs_key(definition))
 		return false;
+	id = shared_id(definition->seqrelid);
 
 	/* If the transaction is prepared, its abort no longer finds the lock. */
 	note_uncertified(list_make1_oid(definition->seqrelid));
@@ -294,13 +305,15 @@ sequence_order_certify(const FormData_pg_sequence *definition, int64 position)
 	/*
 	 * Versioned keys conflict only if their versions differ, which here are the nodes' IDs.  Apply moves
 	 * a sequence by whole steps.  So positions with different remainders never meet, unless they cycle.
+	 * But a value of a sequence without a column may stand for a whole step, as Hibernate's does.
 	 */
 	keys = MemoryContextAlloc(commit_memory(), sizeof(VersionedKeys));
-	keys->hash = hash_combine64(SEQUENCE_KEYS, definition->seqcycle ? 0 :
+	keys->hash = hash_combine64(SEQUENCE_KEYS,
+								definition->seqcycle || !OidIsValid(sequence_fed_table(definition->seqrelid)) ? 0 :
 								((uint64) position - (uint64) PG_INT64_MIN) % step);
 	keys->version = (uint16) shmem_node_id();
-	certified_keys_add_versioned_lock(hash_combine64(keys->hash, table->table_id), CERTIFIER_TABLE_ROW_SHARE,
-									  table->table_id, definition->seqrelid, InvalidOid, NULL, keys);
+	certified_keys_add_versioned_lock(hash_combine64(keys->hash, id), CERTIFIER_TABLE_ROW_SHARE,
+									  id, definition->seqrelid, InvalidOid, NULL, keys);
 
 	/* A subscription's worker starts no statements. */
 	if (transaction == LOCAL_XID(MyProc))

@@ -1,6 +1,6 @@
 /*
  * sequence_order.h
- *	  In multi-primary mode, the values of a sequence that feeds a replicated table rise, and never repeat.
+ *	  In multi-primary mode, the values of a replicated sequence rise, and never repeat.
  *
  * Process: client backend.
  */
