@@ -151,6 +151,8 @@ table_differs_reason(const char *schema_name, const char *table_name, const char
 	{
 		ErrorData  *error = attempt_failed(&attempt);
 
+		if (error_is_transient(error->sqlerrcode) && error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+			ReThrowError(error);
 		reason = error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE ?
 			pstrdup("The table exists there with another definition, and is in use, so that the two cannot be compared.") :
 			psprintf("The table exists there, and cannot be compared with its definition: %s.", error->message);

@@ -14,7 +14,6 @@
 #include "base/util/internal_query.h"
 #include "base/util/run_sql.h"
 #include "log/entries/writeset.h"
-#include "schema/marked_tables/former_names.h"
 #include "schema/marked_tables/rule_constants.h"
 #include "schema/marked_tables/rule_statements.h"
 #include "tables/definitions/table_functions.h"
@@ -40,9 +39,6 @@ rule_constants_begin(DdlStatement *statement, Oid relid)
 {
 	statement->record.constant_groups |= CONSTANTS_RULES;
 
-	if (IsA(statement->node, DropStmt) && rule_changes_function(statement->node))
-		former_names_note_drop(rule_function_of(statement->node));
-
 	/* A GRANT can name thousands of tables, and calls nothing. */
 	if (!IsA(statement->node, GrantStmt))
 		statement->functions = table_functions_list(relid);
@@ -62,14 +58,18 @@ rule_constants_finish(DdlStatement *statement, Oid relid)
 	Node	   *node = statement->node;
 	bool		brings = IsA(node, CreateTrigStmt) || IsA(node, CreatePolicyStmt) || IsA(node, AlterPolicyStmt) ||
 		IsA(node, CreateFunctionStmt);
+	List	   *functions = IsA(node, GrantStmt) ? NIL : table_functions_list(relid);
 	ListCell   *cell;
 
 	note_new_trigger(node, relid);
-	if (IsA(node, CreateFunctionStmt))
-		former_names_note_function(rule_function_of(node));
+	foreach(cell, statement->functions)
+		if (table_functions_find(functions, ((TableFunction *) lfirst(cell))->signature) == NULL)
+			rule_note_ended_use(relid, ((TableFunction *) lfirst(cell))->oid);
+	if (IsA(node, CreateFunctionStmt))	/* it may be attached only later */
+		rule_note_ended_use(relid, rule_created_function((CreateFunctionStmt *) node));
 	foreach(cell, rule_grants_on_functions(node) ? rule_granted_functions((GrantStmt *) node) : NIL)
 		ddl_record_add_constant(&statement->record, CONSTANTS_RULES, GRANTED_KEY, format_procedure_qualified(lfirst_oid(cell)));
-	foreach(cell, IsA(node, GrantStmt) ? NIL : table_functions_list(relid))
+	foreach(cell, functions)
 	{
 		const TableFunction *function = lfirst(cell);
 		const TableFunction *before = table_functions_find(statement->functions, function->signature);

@@ -101,7 +101,7 @@ suspension_end(const Marking *marking)
 static Oid
 find_copy(const NewTable *table)
 {
-	return get_relname_relid(table->table_name, get_namespace_oid(table->schema_name, true));
+	return relation_in_schema(table->schema_name, table->table_name);
 }
 
 static char *

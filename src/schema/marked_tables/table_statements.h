@@ -43,6 +43,9 @@ extern TableStatement table_statement_classify(Node *statement);
 /* Unlike RangeVarGetRelid(), this leaves all errors to the statement.  InvalidOid if there is none. */
 extern Oid	relation_named(const RangeVar *name);
 
+/* The table of a unique index that counts as its definition.  InvalidOid for other indexes; else the argument. */
+extern Oid	table_of_unique_index(Oid relid);
+
 /* The marked table that this relation is, or of which it is a shared index; else InvalidOid. */
 extern Oid	marked_table_of(Oid relid);
 

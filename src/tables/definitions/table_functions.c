@@ -35,6 +35,7 @@
 #include "base/util/relation_name.h"
 #include "base/util/run_sql.h"
 #include "tables/definitions/table_definition.h"
+#include "tables/definitions/table_dependents.h"
 #include "tables/definitions/table_functions.h"
 
 List *
@@ -52,35 +53,51 @@ table_catalog_query(const char *sql, Oid relid)
 	return values;
 }
 
+static TableFunction *
+read_function(const List *values, int first, Oid oid)
+{
+	TableFunction *function = palloc(sizeof(TableFunction));
+
+	*function = (TableFunction) {list_nth(values, first), list_nth(values, first + 1), list_nth(values, first + 2),
+	list_nth(values, first + 3), oid};
+	return function;
+}
+
 List *
 table_functions_read(const List *values)
 {
 	List	   *functions = NIL;
 
 	for (int i = 0; i + 3 < list_length(values); i += 4)
-	{
-		TableFunction *function = palloc(sizeof(TableFunction));
-
-		*function = (TableFunction) {list_nth(values, i), list_nth(values, i + 1), list_nth(values, i + 2),
-		list_nth(values, i + 3)};
-		functions = lappend(functions, function);
-	}
+		functions = lappend(functions, read_function(values, i, InvalidOid));
 	return functions;
 }
 
 List *
 table_functions_list(Oid relid)
 {
-	return table_functions_read(table_catalog_query("SELECT signature, hash, owner, source FROM (" TABLE_FUNCTIONS ") AS f"
-													" ORDER BY oid", relid));
+	List	   *values = table_catalog_query("SELECT signature, hash, owner, source, oid FROM (" TABLE_FUNCTIONS ") AS f"
+											 " ORDER BY oid", relid);
+	List	   *functions = NIL;
+
+	for (int i = 0; i < list_length(values); i += 5)
+		functions = lappend(functions, read_function(values, i, atooid(list_nth(values, i + 4))));
+	return functions;
 }
 
 /* A suspended table has the trigger of a copy. */
-static const char uses_query[] =
-	WITH_USED_OBJECTS("SELECT relation::oid FROM quorum.replicated_table AS t WHERE schema_name <> 'quorum'"
-					  " AND NOT EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name IN (t.schema_name, ''))"
+#define WITH_ALL_USED_OBJECTS \
+	WITH_USED_OBJECTS("SELECT relation::oid FROM quorum.replicated_table AS t WHERE schema_name <> 'quorum'" \
+					  " AND NOT EXISTS (SELECT FROM quorum.replicated_schema WHERE schema_name IN (t.schema_name, ''))" \
 					  " UNION SELECT tgrelid FROM pg_trigger WHERE tgname = '" COPY_TRIGGER_NAME "'")
-	" SELECT relid, id FROM used WHERE class = 'pg_proc'::regclass AND " IS_NOT_OF_EXTENSION("class", "id");
+
+static const char uses_query[] =
+	WITH_ALL_USED_OBJECTS " SELECT relid, id FROM used WHERE class = 'pg_proc'::regclass AND " IS_NOT_OF_EXTENSION("class", "id");
+
+static const char called_names_query[] =
+	WITH_ALL_USED_OBJECTS " SELECT DISTINCT relid, path[cardinality(path)]::name FROM used"
+	" JOIN pg_proc AS caller ON (caller.tableoid, caller.oid) = (class, id), " CALLED_PATHS ", pg_namespace AS n"
+	" WHERE n.oid = $1 AND " IS_NOT_OF_EXTENSION("class", "id") " AND " PATH_REACHES_SCHEMA;
 
 static List *
 search_uses(void)
@@ -129,6 +146,24 @@ table_functions_in_use(void)
 	return list_copy(uses);
 }
 
+List *
+table_functions_called_names(Oid schema)
+{
+	List	   *values = table_catalog_query(called_names_query, schema);
+	MemoryContext old_context = MemoryContextSwitchTo(TopTransactionContext);
+	List	   *names = NIL;
+
+	for (int i = 0; i < list_length(values); i += 2)
+	{
+		CalledName *called = palloc(sizeof(CalledName));
+
+		*called = (CalledName) {atooid(list_nth(values, i)), schema, pstrdup(list_nth(values, i + 1))};
+		names = lappend(names, called);
+	}
+	MemoryContextSwitchTo(old_context);
+	return names;
+}
+
 bool
 table_functions_may_use(Oid function)
 {
@@ -148,18 +183,13 @@ table_functions_callers(const List *uses, Oid function)
 }
 
 List *
-functions_named(Oid schema, const char *name)
+functions_named(const char *name)
 {
 	CatCList   *found = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
 	List	   *functions = NIL;
 
 	for (int i = 0; i < found->n_members; i++)
-	{
-		Form_pg_proc form = (Form_pg_proc) GETSTRUCT(&found->members[i]->tuple);
-
-		if (!OidIsValid(schema) || form->pronamespace == schema)
-			functions = lappend_oid(functions, form->oid);
-	}
+		functions = lappend_oid(functions, ((Form_pg_proc) GETSTRUCT(&found->members[i]->tuple))->oid);
 	ReleaseSysCacheList(found);
 	return functions;
 }
@@ -182,7 +212,7 @@ is_missing(const TableFunction *function)
 }
 
 static void
-create_function(const char *source, Oid owner)
+create_function(const char *source, Oid owner, bool replaces)
 {
 	int			level = NewGUCNestLevel();
 	List	   *parsed;
@@ -197,7 +227,7 @@ create_function(const char *source, Oid owner)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("malformed definition of a function")));
-	create->replace = false;
+	create->replace = replaces;
 
 	/* As in a dump: the body may use a table or function that is created later. */
 	(void) set_config_option("check_function_bodies", "off", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
@@ -223,11 +253,87 @@ table_functions_create_missing(const List *wanted)
 		/* An ordinary role's code must not come to belong to a superuser of the same name. */
 		if (function->source[0] != '\0' && OidIsValid(owner) && superuser_arg(owner) != is_ordinary && is_missing(function))
 		{
-			create_function(function->source, owner);
+			create_function(function->source, owner, false);
 			created = lappend(created, lfirst(cell));
 		}
 	}
 	return created;
+}
+
+static void
+replace_function(void *argument)
+{
+	const TableFunction *function = argument;
+	char	   *old = internal_query_value("SELECT pg_get_functiondef($1)", OID_PARAMETER(function->oid));
+	char	   *owner = internal_query_value("SELECT proowner FROM pg_proc WHERE oid = $1", OID_PARAMETER(function->oid));
+
+	create_function(function->source, atooid(owner), true);
+	ereport(WARNING,
+			(errmsg("local function %s gets the definition that the replicated table uses", function->signature),
+			 errdetail("It was: %s", old)));
+}
+
+void
+table_functions_update(Oid relid, const List *wanted)
+{
+	ListCell   *cell;
+
+	foreach(cell, wanted != NIL ? table_functions_list(relid) : NIL)
+	{
+		TableFunction *here = lfirst(cell);
+		const TableFunction *there = table_functions_find(wanted, here->signature);
+
+		if (there == NULL || there->source[0] == '\0' || strcmp(there->owner, here->owner) != 0 ||
+			strcmp(there->hash, here->hash) == 0)
+			continue;
+		here->source = there->source;
+		(void) table_try(replace_function, here, true);	/* else table_functions_require() reports it */
+	}
+}
+
+typedef struct Reprint
+{
+	Oid			oid;
+	const char *source;
+	char	   *text;
+} Reprint;
+
+/* Gives this node's function that source, and prints it.  The caller rolls that back. */
+static void
+print_again(void *argument)
+{
+	Reprint    *reprint = argument;
+	char	   *owner = internal_query_value("SELECT proowner FROM pg_proc WHERE oid = $1", OID_PARAMETER(reprint->oid));
+
+	create_function(reprint->source, atooid(owner), true);
+	reprint->text = linitial(table_catalog_query("SELECT concat(pg_get_function_arguments($1), pg_get_function_sqlbody($1))",
+												 reprint->oid));
+}
+
+/* The hash leaves out some parentheses and casts.  They are comparable once both texts have been parsed again. */
+static bool
+functions_differ(const TableFunction *there, const TableFunction *here)
+{
+	Reprint		theirs = {here->oid, there->source};
+	Reprint		ours = {here->oid, here->source};
+
+	if (strcmp(there->hash, here->hash) != 0)
+		return true;
+	return there->source[0] != '\0' && here->source[0] != '\0' && strcmp(there->source, here->source) != 0 &&
+		strcmp(there->owner, here->owner) == 0 &&
+		table_try(print_again, &ours, false) == NULL && table_try(print_again, &theirs, false) == NULL &&
+		strcmp(theirs.text, ours.text) != 0;
+}
+
+static bool
+has_namesake(const List *functions, const char *signature)
+{
+	ListCell   *cell;
+
+	foreach(cell, functions)
+		if (strncmp(((TableFunction *) lfirst(cell))->signature, signature, strcspn(signature, "(") + 1) == 0)
+			return true;
+	return false;
 }
 
 void
@@ -249,7 +355,14 @@ table_functions_require(Oid relid, const List *wanted)
 							function->signature, qualified_name_of(relid)),
 					 errdetail("The function cannot be copied from another node."),
 					 errhint("Create it on every node first.")));
-		if (here != NULL && strcmp(function->hash, here->hash) != 0)
+		if (here == NULL && has_namesake(functions, function->signature))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("table %s would call another function than %s on this node",
+							qualified_name_of(relid), function->signature),
+					 errdetail("This node has a function of that name whose parameters fit better."),
+					 errhint("Rename or drop that function, or cast the arguments.")));
+		if (here != NULL && functions_differ(function, here))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("function %s, which table %s calls, is not the same on all nodes",

@@ -28,6 +28,17 @@
 
 #define NAME_PATTERN "(?:\"[^\"]+\"|[[:alpha:]_][[:alnum:]_$]*)"
 
+/* For a FROM clause: each `path` that the quoted body of `caller` calls, as an array of one or two names. */
+#define CALLED_PATHS \
+	"regexp_matches(caller.prosrc, '((?:" NAME_PATTERN "[.])?" NAME_PATTERN ")[[:space:]]*[(]', 'g') AS calls (call)," \
+	" parse_ident(call[1]) AS path"
+
+/* A condition: can that path mean a function in schema `n`? */
+#define PATH_REACHES_SCHEMA \
+	"CASE cardinality(path) WHEN 2 THEN nspname = path[1]" \
+	" ELSE n.oid = caller.pronamespace OR nspname = 'public' OR EXISTS (SELECT FROM unnest(caller.proconfig) AS setting" \
+	"  WHERE quote_ident(nspname) = ANY (string_to_array(substring(setting, '^search_path=(.*)'), ', '))) END"
+
 /* Defines `used`: the shared parts of the tables that a query lists, and all that these call or consist of. */
 #define WITH_USED_OBJECTS(tables) \
 	"WITH RECURSIVE used (relid, class, id) AS (SELECT relid, part.* FROM (" tables ") AS tables (relid)," \
@@ -39,23 +50,21 @@
 	" UNION SELECT relid, next.* FROM used, LATERAL (SELECT refclassid, refobjid FROM pg_depend" \
 	"  WHERE (classid, objid) = (class, id) AND refclassid = ANY ('{pg_proc, pg_operator, pg_type}'::regclass[])" \
 	"  UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE class = 'pg_type'::regclass AND contypid = id" \
-	"  UNION ALL SELECT callee.tableoid, callee.oid FROM pg_proc AS caller," \
-	"   regexp_matches(caller.prosrc, '((?:" NAME_PATTERN "[.])?" NAME_PATTERN ")[[:space:]]*[(]', 'g') AS calls (call)," \
-	"   parse_ident(call[1]) AS path, LATERAL (SELECT tableoid, * FROM pg_proc" \
+	"  UNION ALL SELECT callee.tableoid, callee.oid FROM pg_proc AS caller, " CALLED_PATHS "," \
+	"   LATERAL (SELECT tableoid, * FROM pg_proc" \
 	"    WHERE proname = path[cardinality(path)]::name OFFSET 0) AS callee JOIN pg_namespace AS n ON n.oid = callee.pronamespace" \
 	"  WHERE class = 'pg_proc'::regclass AND caller.oid = id AND " IS_NOT_OF_EXTENSION("class", "id") \
-	"  AND callee.oid >= 16384 AND callee.prorettype <> 'trigger'::regtype" \
-	"  AND CASE cardinality(path) WHEN 2 THEN nspname = path[1]" \
-	"   ELSE n.oid = caller.pronamespace OR nspname = 'public' OR EXISTS (SELECT FROM unnest(caller.proconfig) AS setting" \
-	"    WHERE quote_ident(nspname) = ANY (string_to_array(substring(setting, '^search_path=(.*)'), ', '))) END) AS next)"
+	"  AND callee.oid >= 16384 AND callee.prorettype <> 'trigger'::regtype AND " PATH_REACHES_SCHEMA ") AS next)"
 
 /*
  * A query for the `oid` and the fields of TableFunction, for each function of table $1.
  *
  * The server prints other casts and parentheses once it has parsed its own output, so those of an SQL-standard
- * body are left out.  A trigger's function is never checked for EXECUTE when it fires.  So it is part of the
- * hash whether the table's owner could have attached a SECURITY DEFINER function to the table.  The owner of such
- * a function counts too, and whether everybody may call it.
+ * body and of defaults are left out; table_functions_require() looks closer.
+ *
+ * A trigger's function is never checked for EXECUTE when it fires.  So it is part of the hash whether the table's
+ * owner could have attached a SECURITY DEFINER function to the table.  The owner of such a function counts too,
+ * and whether everybody may call it.
  */
 #define TABLE_FUNCTIONS \
 	WITH_USED_OBJECTS("SELECT $1::oid") \
@@ -63,7 +72,8 @@
 	"  prosecdef, proisstrict, provolatile, proconfig, prosrc, pg_get_function_result(f.oid)," \
 	"  (SELECT (CASE WHEN rolsuper THEN '' ELSE rolname END, has_function_privilege('public', f.oid, 'EXECUTE'))" \
 	"   FROM pg_roles WHERE oid = proowner AND prosecdef)," \
-	"  regexp_replace(pg_get_function_sqlbody(f.oid), '::[[:alnum:]_]+( varying)?([[][]])?|[()[:space:]]', '', 'g')," \
+	"  regexp_replace(concat(pg_get_function_arguments(f.oid), pg_get_function_sqlbody(f.oid))," \
+	"   '::[[:alnum:]_]+( varying)?([[][]])?|[()[:space:]]', '', 'g')," \
 	"  prosecdef AND prorettype = 'trigger'::regtype AND has_function_privilege(" \
 	"   (SELECT relowner FROM pg_class WHERE oid = $1::oid), f.oid, 'EXECUTE')), 'UTF8')), 'hex') AS hash," \
 	" (SELECT CASE WHEN rolsuper THEN '' ELSE rolname END FROM pg_roles WHERE oid = proowner) AS owner," \
@@ -95,6 +105,7 @@ typedef struct TableFunction
 	char	   *hash;
 	char	   *owner;			/* empty for a superuser */
 	char	   *source;			/* a CREATE FUNCTION statement, or empty */
+	Oid			oid;			/* only in this node's own list */
 } TableFunction;
 
 /* Makes a list of TableFunction * from one that has their fields (char *) in turn. */
@@ -109,14 +120,25 @@ extern List *table_functions_list(Oid relid);
  */
 extern List *table_functions_in_use(void);
 
-/* False if this function cannot be among those.  Much faster than the search. */
+/* A name in the quoted body of one of those functions.  No function needs to have it. */
+typedef struct CalledName
+{
+	Oid			relid;			/* of the table */
+	Oid			schema;
+	char	   *name;
+} CalledName;
+
+/* CalledName *, in TopTransactionContext. */
+extern List *table_functions_called_names(Oid schema);
+
+/* False if this function cannot be in use.  Much faster than the search. */
 extern bool table_functions_may_use(Oid function);
 
 /* The tables of those pairs that call this function. */
 extern List *table_functions_callers(const List *uses, Oid function);
 
-/* The OIDs of the functions with this name in the schema, or with InvalidOid in any. */
-extern List *functions_named(Oid schema, const char *name);
+/* The OIDs of the functions with this name in any schema. */
+extern List *functions_named(const char *name);
 
 /* Returns NULL if the list has no function with that signature. */
 extern const TableFunction *table_functions_find(const List *functions, const char *signature);
@@ -126,6 +148,9 @@ extern const TableFunction *table_functions_find(const List *functions, const ch
  * returns those that it has created.
  */
 extern List *table_functions_create_missing(const List *wanted);
+
+/* For an old copy that is being replaced: gives its functions their wanted sources, if the owners are the same. */
+extern void table_functions_update(Oid relid, const List *wanted);
 
 /* Raises an error if one of these functions is missing, or if the table calls it and its hash is different here. */
 extern void table_functions_require(Oid relid, const List *wanted);

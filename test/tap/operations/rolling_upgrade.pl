@@ -79,6 +79,14 @@ $first->refuses('a statement on rules is refused', $hide, '0A000', qr/still runs
 $first->refuses('and so is their alignment', 'SELECT quorum.align_rules()', '55000', qr/still runs pg_quorum 1\.5/);
 $first->sql("SET quorum.ddl = 'local'; $hide");
 is(join(' ', $cluster->on_each($rules)), 't|hide f| f|', 'unless it is declared local');
+$_->sql('CREATE FUNCTION two() RETURNS int RETURN 2') foreach $cluster->nodes;
+$first->sql('ALTER TABLE marked_on_n2 ALTER v SET DEFAULT two()');
+is($first->sqlstate('BEGIN; ALTER TABLE marked_on_n2 ALTER v DROP DEFAULT; DROP FUNCTION two; COMMIT'), '',
+	'a function that a table gives up is dropped locally');
+
+$first->sql(q{CREATE SCHEMA counted; CREATE TABLE counted.t (id serial PRIMARY KEY); SELECT quorum.replicate_schema('counted')});
+is($first->sqlstate('ALTER SEQUENCE counted.t_id_seq INCREMENT BY 50'), '', 'both releases give a sequence the same bounds');
+$first->sql(q{SELECT quorum.unreplicate_schema('counted')});    # or the overload below would need its link to drop itself
 upgrade($second);
 is($first->status('log_format'), 7, 'as long as there is one');
 $first->sql(q{SELECT quorum.transfer_leadership('n1')}, timeout => 60);

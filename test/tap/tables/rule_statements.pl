@@ -52,6 +52,16 @@ is($leader->sqlstate($_), '0A000', "refused: $_")
   'ALTER ROLE clerk RENAME TO c', 'ALTER DOMAIN cents SET DEFAULT 1', 'ALTER SEQUENCE letter_id_seq OWNED BY own.id',
   'CREATE SCHEMA s GRANT INSERT ON public.letter TO clerk', q{SECURITY LABEL FOR mask ON COLUMN letter.who IS 'hidden'};
 
+$_->sql('CREATE ROLE reader') foreach $cluster->nodes;
+$leader->sql('GRANT EXECUTE ON FUNCTION sees TO reader');
+is($leader->sqlstate($_), '0A000', "refused for a role that may call a function of the table: $_")
+  foreach 'DROP OWNED BY reader', 'ALTER ROLE reader RENAME TO r';
+$leader->sql('REVOKE EXECUTE ON FUNCTION sees FROM reader; ALTER FUNCTION sees OWNER TO reader');
+is($leader->sqlstate('REASSIGN OWNED BY reader TO heir'), '0A000', 'and REASSIGN OWNED for one that owns it');
+$leader->sql('ALTER FUNCTION sees OWNER TO app; CREATE FUNCTION spare() RETURNS int RETURN 1; GRANT ALL ON FUNCTION spare TO reader');
+ok($leader->query('DROP OWNED BY reader; DROP ROLE reader')->{ok}, 'a privilege on another function is no rule');
+$leader->refuses('the trigger of capture stays', 'DROP TRIGGER "!quorum_capture" ON letter', '0A000', qr/drop a trigger of/);
+
 # ---- a node's own trigger
 $follower->sql("$local CREATE TRIGGER audit AFTER INSERT ON letter EXECUTE FUNCTION nothing()");
 $leader->refuses('a shared statement leaves it alone', 'DROP TRIGGER IF EXISTS audit ON letter', '42710', qr/trigger "audit" of its own/);
@@ -153,9 +163,50 @@ is(stamped(), 1, 'a trigger brings them');
 $leader->sql(sprintf($rate, 2));
 $cluster->wait_applied;
 is(stamped(), 2, 'replacing one is shared');
-$leader->refuses("leaving its callers without it: $_", $_, '0A000', qr/cannot drop a function of replicated table "priced"/)
-  foreach 'DROP FUNCTION rate', 'DROP FUNCTION rate CASCADE', 'DROP FUNCTION IF EXISTS absent, rate',
-  'BEGIN; CREATE FUNCTION fresh() RETURNS int RETURN 5; DROP FUNCTION rate; ALTER FUNCTION fresh RENAME TO rate; COMMIT';
+$leader->refuses("dropping it on one node: $_", $_, '0A000', qr/cannot drop a function of replicated table "priced"/)
+  foreach 'DROP FUNCTION rate CASCADE', 'DROP FUNCTION IF EXISTS absent, rate';
+$leader->refuses('a local function that takes its name',
+	'BEGIN; CREATE FUNCTION fresh() RETURNS int RETURN 5; DROP FUNCTION rate; ALTER FUNCTION fresh() RENAME TO rate; COMMIT',
+	'42883', qr/fresh\(\) does not exist/);
+
+# psql runs each statement in a transaction of its own, unless there is a BEGIN.
+my ($drop_trigger, $create_trigger) = ('DROP TRIGGER stamp ON priced',
+	'CREATE TRIGGER stamp BEFORE INSERT ON priced FOR EACH ROW EXECUTE FUNCTION stamp()');
+foreach my $case (
+	[ 'it is dropped and created again', 3, 'DROP FUNCTION rate; ' . sprintf($rate, 3) ],
+	[ 'the old one is kept under another name', 4, 'ALTER FUNCTION rate RENAME TO old_rate; ' . sprintf($rate, 4) ],
+	[ 'it gets a parameter', 5, 'BEGIN; CREATE FUNCTION rate(int8) RETURNS int RETURN 5; ' . sprintf("$stamp; COMMIT", 'rate(1)') ],
+	[ 'the caller comes first', 6, sprintf("$stamp; CREATE FUNCTION later() RETURNS int RETURN 6", 'later()') ],
+	[ 'its trigger is dropped meanwhile', 7, sprintf("BEGIN; $drop_trigger; $stamp; $create_trigger; COMMIT", 7) ],
+	[ 'so is the function', 8, sprintf("BEGIN; $drop_trigger; DROP FUNCTION stamp; $stamp; $create_trigger; COMMIT", 8) ])
+{
+	my ($title, $value, $migration) = @$case;
+	is($leader->query($migration)->{stderr}, '', "a function changes: $title");
+	$cluster->wait_applied;
+	is(stamped(), $value, 'and other nodes call the new one');
+}
+$leader->sql(sprintf("$stamp; DROP FUNCTION rate(int8)", 'rate()'));
+
+my $admin = 'CREATE FUNCTION is_admin() RETURNS bool SECURITY DEFINER RETURN %s; REVOKE ALL ON FUNCTION is_admin FROM PUBLIC';
+my $admins = 'CREATE POLICY admins ON priced USING (is_admin())';
+$_->sql(sprintf($admin, 'false')) foreach $cluster->nodes;
+$leader->sql($admins);
+is($leader->sqlstate(sprintf("BEGIN; DROP POLICY admins ON priced; DROP FUNCTION is_admin; $admin; $admins; COMMIT", 'true')),
+	'', 'a function that no policy can bring is dropped and created again');
+$cluster->all_show(q{SELECT is_admin(), has_function_privilege('clerk', 'is_admin()', 'EXECUTE')}, 't|f', 'with its privileges');
+$follower->sql('CREATE VIEW admin_check AS SELECT is_admin()');
+is($leader->sqlstate('BEGIN; DROP POLICY admins ON priced; DROP FUNCTION is_admin; COMMIT'), '', 'it is dropped for good');
+$cluster->wait_applied;
+is($follower->sql('TABLE admin_check'), 't', 'but stays where a local object uses it');
+
+$follower->sql('CREATE FUNCTION suits(int) RETURNS bool RETURN true');
+$leader->sql('CREATE FUNCTION suits(int8) RETURNS bool RETURN false');
+$leader->refuses('a policy that would call an overload elsewhere', 'CREATE POLICY p ON priced USING (suits(1))',
+	'55000', qr/would call another function than public.suits\(bigint\)/);
+
+$leader->sql('CREATE SCHEMA aside; CREATE FUNCTION aside.rate() RETURNS int RETURN 1;'
+	  . q{CREATE FUNCTION rate(bool) RETURNS int RETURN 1; DROP FUNCTION rate(bool)});
+is($follower->sql(q{SELECT to_regnamespace('aside')}), '', 'a namesake that no body can mean stays local');
 foreach my $case ([ bigint => 7, 'SECURITY DEFINER' ], [ int => 2, '' ])
 {
 	my ($type, $value, $options) = @$case;
@@ -166,7 +217,7 @@ foreach my $case ([ bigint => 7, 'SECURITY DEFINER' ], [ int => 2, '' ])
 }
 foreach my $owners ([ $cluster->nodes ], [$leader])
 {
-	$_->sql('CREATE FUNCTION rate(text) RETURNS int RETURN 4') foreach @$owners;
+	$_->sql("$local CREATE FUNCTION rate(text) RETURNS int RETURN 4") foreach @$owners;
 	is($leader->sqlstate('DROP FUNCTION rate(text)'), '', 'an overload is dropped');
 	$cluster->all_show(q{SELECT to_regprocedure('rate(text)')}, '', 'wherever it exists');
 }
@@ -179,15 +230,40 @@ $follower->sql('CREATE FUNCTION secret() RETURNS int SECURITY DEFINER RETURN 2')
 $leader->refuses('one that differs', sprintf($stamp, 'secret()'), '55000', qr/secret\(\).* is not the same on all nodes/);
 $_->sql(sprintf(q{CREATE FUNCTION typed() RETURNS %s LANGUAGE sql AS 'SELECT 1'}, $_ == $leader ? 'int' : 'numeric')) foreach $cluster->nodes;
 $leader->refuses('one of another type', sprintf($stamp, 'typed()'), '55000', qr/typed\(\).* is not the same on all nodes/);
+foreach my $case ([ parentheses => '(a bool) RETURNS bool RETURN (a OR a) AND a', '(a bool) RETURNS bool RETURN a OR a AND a' ],
+	[ default => '(a bool = true) RETURNS bool RETURN a', '(a bool = false) RETURNS bool RETURN a' ])
+{
+	my ($part, @definitions) = @$case;
+	$_->sql("CREATE FUNCTION by_$part" . shift(@definitions)) foreach $leader, $follower;
+	$leader->refuses("one with other $part", "CREATE POLICY p ON priced USING (by_$part(true))", '55000', qr/is not the same on all nodes/);
+}
+$leader->sql(q{CREATE FUNCTION listed(a varchar, b int) RETURNS bool RETURN a IN ('x', 'y') AND b BETWEEN 1 AND 2});
+$follower->sql($leader->sql(q{SELECT pg_get_functiondef('listed'::regproc)}));
+is($leader->sqlstate(q{CREATE POLICY p ON priced USING (listed('x', n))}), '', 'but a dump of it is the same function');
 foreach my $node ($cluster->nodes)
 {
-	$node->sql('CREATE FUNCTION rate(int) RETURNS int RETURN 3');
+	$node->sql("$local CREATE FUNCTION rate(int) RETURNS int RETURN 3");
 	is($leader->sql($differences), 2, 'an overload on one node is a difference, and so is its privilege');
 	$node->sql(q{SELECT quorum.align_rules('priced')});
 	is($leader->sql($differences), 0, 'which align_rules() ends');
 	$leader->sql('ALTER FUNCTION rate(int) RENAME TO unused_on_' . $node->name);
 	$cluster->wait_applied;
 }
+
+$leader->sql(q{CREATE TABLE whole (id int PRIMARY KEY); SELECT quorum.replicate('whole');
+	CREATE FUNCTION may_see(whole) RETURNS bool RETURN true; CREATE POLICY p ON whole USING (may_see(whole))});
+is($leader->sqlstate('ALTER TABLE whole RENAME TO entire'), '', 'a table is renamed although a function takes its rows');
+
+# ---- other statements that reach a type or function of the table
+$_->sql(q{CREATE EXTENSION citext; CREATE SCHEMA checks; CREATE FUNCTION checks.is_mail(citext) RETURNS bool RETURN $1 ~ '@';
+	CREATE DOMAIN mail AS citext CHECK (checks.is_mail(VALUE))}) foreach $cluster->nodes;
+$leader->sql('ALTER TABLE priced ADD mail mail');
+$leader->refuses($_->[0], $_->[0], '0A000', qr/cannot $_->[1] of replicated table "priced"/)
+  foreach [ 'DROP FUNCTION checks.is_mail CASCADE', 'drop a constraint from a domain' ],
+  [ 'ALTER EXTENSION citext SET SCHEMA checks', 'rename or move a type' ],
+  [ 'ALTER SCHEMA checks RENAME TO rules', 'rename the schema of a function' ];
+$_->sql("$local ALTER SCHEMA checks RENAME TO rules; ALTER EXTENSION citext SET SCHEMA rules") foreach $cluster->nodes;
+is($leader->sql($differences), 0, 'each node can run them for itself');
 
 # A search for the tables' functions scans quorum.replicated_table, so the statistics count the searches.
 sub searches

@@ -38,8 +38,8 @@ GRANT EXECUTE ON FUNCTION quorum.suspend_tables, quorum.resume_tables TO strange
 SQL
 
 # The copies print this constraint differently, so a resumption compares them with trial tables.
-$n1->sql(q{CREATE TABLE tag (id int PRIMARY KEY, shade shade, kind varchar CHECK (kind IN ('a', 'b')))});
-$n1->sql(q{SELECT quorum.replicate_tables('{team, member, tag}')});
+$n1->sql(q{CREATE TABLE tag (id serial PRIMARY KEY, shade shade, kind varchar CHECK (kind IN ('a', 'b')))});
+$n1->sql(q{CREATE UNIQUE INDEX tag_shade ON tag (id, shade); SELECT quorum.replicate_tables('{team, member, tag}')});
 $cluster->wait_applied;
 $_->sql('WITH new AS (INSERT INTO team (price) VALUES (5) RETURNING id) INSERT INTO invoice TABLE new') foreach $cluster->nodes;
 my $active = 'member active, tag active, team active';
@@ -59,7 +59,7 @@ $n1->refuses('a foreign key has both its tables', q{SELECT quorum.suspend_tables
 
 # ---- neither call blocks a reader, or waits for one
 my @backups = map { WaitingSession->new($_) } $cluster->nodes;
-$_->run('BEGIN; TABLE tag') foreach @backups;
+$_->run('BEGIN; TABLE tag; TABLE tag_id_seq') foreach @backups;
 
 # Holds n3 in the middle of its part of the call, where it changes its record of the suspension.
 sub reads_go_on_during
@@ -113,7 +113,10 @@ $n3->sql(q{SELECT nextval('team_id_seq') FROM generate_series(1, 200)});
 $n2->sql("$suspend; $suspend");
 $n3->refuses("another node refuses $_ at once", $_, '25006', qr/suspended table/)
   foreach 'UPDATE team SET price = 0', 'TRUNCATE tag', 'ALTER TABLE tag ADD x int', 'DROP TABLE tag',
-  q{ALTER TYPE shade ADD VALUE 'blue'};
+  q{ALTER TYPE shade ADD VALUE 'blue'}, 'DROP INDEX CONCURRENTLY tag_shade', 'ALTER INDEX tag_pkey RENAME TO tag_key',
+  'DROP TYPE shade CASCADE', 'DROP SEQUENCE team_id_seq CASCADE';
+is($n3->sqlstate('CREATE INDEX plain ON tag (kind); DROP INDEX plain; REINDEX TABLE CONCURRENTLY tag'), '',
+	'but not what changes no definition');
 $n1->refuses('only an owner resumes', "SET ROLE stranger; $resume", '42501', qr/must be owner/);
 $n1->refuses('marking does not resume', q{SELECT quorum.replicate('tag')}, '55000', qr/resume_tables/);
 $n1->refuses('a new table cannot reference them', q{BEGIN; CREATE TABLE t (id int PRIMARY KEY REFERENCES team); SELECT quorum.replicate('t')},
