@@ -46,6 +46,14 @@ def check_overload():
     assert not history(losses=[(58, 2)]).overload.explain(50, 60)
 
 
+def check_absences():
+    follower = history([('kill', 'n3', 10, 20)])
+    assert follower.explain_absence('n3', 19) and not follower.explain_absence('n3', 21)
+    assert follower.any_absence('n3') and not follower.any_absence('n2')
+    assert history(timeouts=[50], losses=[(50, 3)]).any_absence('n2')
+    assert not history(timeouts=[50]).any_absence('n2')
+
+
 def check_own_rows():
     own, view = 'table public.own (keep_rows_local() was called) in database app', 'view public.v (declared local)'
 
@@ -60,5 +68,6 @@ def check_own_rows():
 if __name__ == '__main__':
     check_faults()
     check_overload()
+    check_absences()
     check_own_rows()
     print('ok - faults and overload excuse only the errors that they explain', flush=True)

@@ -112,6 +112,7 @@ class Episode:
         self.ended, self.ended_at = threading.Event(), None
         self.faults_ended = threading.Event()
         self.outages, self.refusals = Outages(self), Refusals(self)
+        oracles.outages = self.outages
         self.sales = Sales()
 
     @property

@@ -317,6 +317,8 @@ def block_migration(nemesis, node):
         if not has_view():
             return True
         node.attempt('SELECT quorum.resync(drop_local_objects => true)')
+        if has_view():      # if referenced rows have changed too, one call must have both options
+            cluster.key_operator.resync(node, drops_local_objects=True)
 
     cluster.blocked.add(node)
     if not (run(other, 'ALTER TABLE ballast ADD IF NOT EXISTS spare int')

@@ -35,12 +35,13 @@ class KeyOperator:
     def close(self):
         self.ended.set()
 
-    def resync(self, node):
+    def resync(self, node, drops_local_objects=False):
         """Gives the operator's word."""
         with self.locks[node]:
             if node.attempt(_LOCAL_READ + _CLOSE) is not None:
                 self.cluster.journal.counts['resyncs that keep references'] += 1
-                node.attempt('SELECT quorum.resync(keep_references => true)')
+                node.attempt('SELECT quorum.resync(keep_references => true,'
+                             f' drop_local_objects => {drops_local_objects})')
 
     def _watch(self, node, lock):
         offset, was_refused = 0, False

@@ -113,6 +113,7 @@ class MarkedOracles(Oracles):
             self._check_foreign_key_has_acted(node)
             self._check_views_are_current(node)
             self._check_nothing_has_spread(node)
+        self._check_only_absent_keys_fail()
         self._check_local_rows()
 
     def _check_objects_are_kept(self, node):
@@ -131,10 +132,20 @@ class MarkedOracles(Oracles):
         if not wait_for(lambda: not node.sql(f'SELECT FROM {own} WHERE {is_orphan}') or node.sql(reported)):
             self.journal.report('local', 'orphans are not reported', node.name)
         for table in 'site.post', 'site.dues':
-            orphans = node.sql(f'DELETE FROM {table} WHERE {is_orphan} RETURNING 1')
+            orphans = node.sql(f'DELETE FROM {table} WHERE {is_orphan} RETURNING member')
             self.journal.counts['reported orphans'] += len(orphans)
+            if orphans and not self.outages.any_absence(node):
+                self.journal.report('local', 'a node that was never absent has orphans', (node.name, table, orphans))
         if rows := node.sql('SELECT generate_series(30, 39) EXCEPT SELECT member FROM site.post'):
             self.journal.report('local', 'a local row is gone, but not the row that it refers to', (node.name, rows))
+
+    def _check_only_absent_keys_fail(self):
+        self.logs.scan()
+        while self.logs.failed_keys:
+            at, node, message = self.logs.failed_keys.pop()
+            self.journal.counts['failed key actions'] += 1
+            if not self.outages.explain_absence(node, at):
+                self.journal.report('local', 'a key has failed on a node that was not absent', f'{node.name} {message}')
 
     def _check_views_are_current(self, node):
         with node.connect(options=f'-c statement_timeout={PATIENCE}s') as connection:

@@ -156,6 +156,7 @@ class Oracles:
         self.receipts = Receipts(cluster)
         self.local_receipts = [LocalReceipts(cluster, node) for node in cluster.nodes
                                if cluster.layout.setup == 'marked']
+        self.outages = None                     # of the last episode
         self.may_have_pending_detach = False    # since the last check of integrity
         self._turns = itertools.count(cluster.journal.seed)
         self._lacks_index_since = {}    # by node name

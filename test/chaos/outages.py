@@ -89,6 +89,14 @@ class Outages:
                 return outage.name
         return 'faults on two nodes' if len({outage.node for outage in outages}) > 1 else None
 
+    def explain_absence(self, node, at):
+        """Why this node may be applying a deletion at this time that it was not asked to confirm."""
+        return self.explain(node, at, at) or self.overload.explain(at, at)
+
+    def any_absence(self, node):
+        times = [*(outage.began for outage in self.all), *self.logs.timeouts]
+        return any(self.explain_absence(node, at) for at in times)
+
     def explain_local(self, node, began, ended):
         """The same for work on local tables."""
         return next((outage.name for outage in self.during(began, ended)

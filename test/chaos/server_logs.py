@@ -51,6 +51,10 @@ def summary_of(message):
     return f"<{process}> {message['level']} {message['sqlstate']} {text}"
 
 
+def time_of(message):
+    return datetime.fromisoformat(message['time'] + '+00:00').timestamp()
+
+
 class ServerLogs:
     def __init__(self, cluster):
         self.cluster, self.journal = cluster, cluster.journal
@@ -62,6 +66,7 @@ class ServerLogs:
         self.failed_starts = set()  # nodes on which a database worker has found none to start
         self.elections = []         # (time, winner)
         self.timeouts = []          # the times at which a node has changed its role or lost a link
+        self.failed_keys = []       # (time, node, message): a local foreign key has failed for a committed transaction
         self.last_refusals = {}     # by node name: the message with which it has last refused to confirm DDL
 
     def leaders_during(self, began, ended):
@@ -91,14 +96,15 @@ class ServerLogs:
             self._judge(node, message)
 
     def _remember(self, node, message, summary):
-        """Keeps what the bystander and refusals.py need as evidence."""
+        """Keeps what the bystander, refusals.py and marked_oracles.py need as evidence."""
         if summary.startswith('<confirmation>'):
             self.last_refusals[node.name] = message[0]
         elif event := re.match(r'<quorum consensus> LOG \w+ (?:node "_" is now (\w+)|lost the link)', summary):
-            at = datetime.fromisoformat(message['time'] + '+00:00').timestamp()
-            self.timeouts.append(at)
+            self.timeouts.append(time_of(message))
             if event[1] == 'leader':
-                self.elections.append((at, node))
+                self.elections.append((time_of(message), node))
+        elif 'is applied without the actions of local foreign keys' in summary:
+            self.failed_keys.append((time_of(message), node, message[0]))
 
     def _judge(self, node, message):
         summary, detail = summary_of(message), f'{node.name} {message[0]}'
