@@ -21,7 +21,8 @@ my $password = 'of a test';
 
 # ---- the cluster, and the application as its makers would install it -----------------------------------------------------
 
-my $cluster = QuorumCluster->new(nodes => 3);
+# The default lease of single-primary mode.  The cluster is formed in the other mode, which would set a longer one.
+my $cluster = QuorumCluster->new(nodes => 3, conf => "quorum.read_lease = 200ms\n");
 $_->sql('CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app') foreach $cluster->nodes;
 my ($n1) = $cluster->nodes;
 $n1->sql(q{SELECT quorum.set_writes('leader')}, timeout => 60);

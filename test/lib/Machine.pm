@@ -210,6 +210,9 @@ sub kill9
 	return unless $node->{_pid};
 	QuorumNode::kill_at_once($node);
 	$node->wait_for_remains;
+
+	# A postmaster that is killed while it creates this file leaves it empty, and PostgreSQL then refuses to start.
+	unlink(grep { -z } "$self->{home}/.s.PGSQL.$self->{port}.lock");
 	return;
 }
 

@@ -103,6 +103,21 @@ sub wait_until_waiting
 	return;
 }
 
+# Until the consensus worker has taken the waiting COMMIT, after which a cancel cannot withdraw it.  The worker
+# publishes its counter at most once in a pass of its loop, so a whole pass lies between two rises.
+sub wait_until_taken
+{
+	my ($self) = @_;
+	my $query = 'SELECT frames_sent FROM quorum.stats';
+	$self->wait_until_waiting;
+	foreach (1, 2)
+	{
+		my $before = $self->{node}->sql($query);
+		QuorumCluster::wait_until('a pass of the consensus worker', sub { $self->{node}->sql($query) > $before });
+	}
+	return;
+}
+
 # Until another statement than COMMIT waits inside pg_quorum, as at the read barrier, or has ended.
 sub wait_until_waiting_or_done
 {

@@ -10,6 +10,7 @@
 #include "base/node/config.h"
 #include "base/node/log_format.h"
 #include "base/util/owner_privileges.h"
+#include "base/util/session_settings.h"
 
 bool		quorum_cluster_slots = false;
 
@@ -30,6 +31,17 @@ require_log_format(int format, const char *lack)
 {
 	(void) format;
 	(void) lack;
+}
+
+void
+require_started_node(void)
+{
+}
+
+void
+session_settings_remember(const char *name)
+{
+	(void) name;
 }
 
 uint32

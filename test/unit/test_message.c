@@ -154,14 +154,15 @@ same_message(const PaxosMessage *a, const PaxosMessage *b)
 static bool
 decodes(const uint8_t *frame, size_t length)
 {
-	uint8_t    *copy = malloc(length > 0 ? length : 1);
+	static uint8_t *copy = NULL;	/* the decoded entries point into it */
 	const char *why = NULL;
 	bool		good;
 
+	free(copy);
+	copy = malloc(length > 0 ? length : 1);
 	memcpy(copy, frame, length);
 	good = message_decode(&decoded, decoded_entries, copy, length, &why);
 	ok_quietly(good == (why == NULL), "a refusal says why");
-	free(copy);
 	return good;
 }
 

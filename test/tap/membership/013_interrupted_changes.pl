@@ -85,6 +85,7 @@ QuorumCluster::wait_until(
 		return 0;
 	},
 	120);
+$cluster->wait_applied;
 my $again = $leader->query(q{SELECT quorum.replicate('half')}, timeout => 120);
 ok($again->{ok}, sprintf('replicated in the second attempt, %.1f s', $again->{seconds})) or diag($again->{stderr});
 $cluster->assert_same_digest('half', 'the table is the same on all nodes');

@@ -13,12 +13,12 @@ my $conf = "quorum.election_timeout = 10s\nquorum.commit_timeout = 120s\nfsync =
 my $cluster = QuorumCluster->new(setup => 'tables', nodes => 1, conf => $conf);
 my $leader = $cluster->wait_for_leader;
 
-# 500 relations, which are 1,100 objects with their types, constraints, defaults and triggers.
-my $create = join ';', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); INSERT INTO t$_ (v) VALUES ($_)" } 1 .. 100;
+# 600 relations, which are 1,320 objects with their types, constraints, defaults and triggers.
+my $create = join ';', map { "CREATE TABLE t$_ (id serial PRIMARY KEY, v text); INSERT INTO t$_ (v) VALUES ($_)" } 1 .. 120;
 $leader->sql($create, timeout => 120);
 $leader->sql('CALL quorum.adopt_database()', timeout => 120);
 
-# With these settings the lock table is sized for about 25 processes.
+# With these settings the lock table is sized for about 35 processes and prepared transactions.
 sub small_node
 {
 	my ($name) = @_;

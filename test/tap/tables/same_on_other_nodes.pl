@@ -88,10 +88,21 @@ if ($has_postgis)
 }
 
 # ---- an index whose function depends on the search path
+# From version 17 on, PostgreSQL itself searches only pg_catalog while it builds an index, so the error is its own.
+my $builds_strictly = $origin->sql('SHOW server_version_num') >= 170000;
+my $BUILD_HINT = $builds_strictly ? qr/helper/ : $HINT;
+
+sub inlined_index
+{
+	my ($table) = @_;
+	return "ALTER FUNCTION inlined SET search_path = public; CREATE INDEX earlier ON $table (inlined(n));
+		ALTER FUNCTION inlined RESET ALL";
+}
+
 sub index_cases
 {
 	my ($setup) = @_;
-	$origin->refuses("$setup: $_", $_, '42883', $HINT)
+	$origin->refuses("$setup: $_", $_, '42883', $BUILD_HINT)
 	  foreach 'CREATE INDEX ON shop (inlined(n))', 'CREATE INDEX CONCURRENTLY ON shop (n) WHERE inlined(n) > 0',
 	  'SET check_function_bodies = off; CREATE UNIQUE INDEX ON shop (inlined(n))';
 
@@ -99,12 +110,13 @@ sub index_cases
 	$origin->sql('CREATE INDEX later ON shop (opaque(n))');
 	$origin->refuses("$setup: a row that the other nodes could not index", 'INSERT INTO shop VALUES (1, 1)', '42883', $HINT);
 	$origin->sql('DROP INDEX later; INSERT INTO shop VALUES (1, 1)');
-	$origin->refuses("$setup: such an index on rows", 'CREATE INDEX ON shop (opaque(n))', '42883', $HINT);
+	$origin->refuses("$setup: such an index on rows", 'CREATE INDEX ON shop (opaque(n))', '42883', $BUILD_HINT);
 	$origin->refuses("$setup: also if it is built concurrently", 'CREATE INDEX CONCURRENTLY later ON shop (opaque(n))',
-		'42883', $HINT);
+		'42883', $BUILD_HINT);
 	is($origin->sql($INVALID), 1, "$setup: which leaves it invalid, as any failed build");
 	$origin->sql('DROP INDEX later');
-	$origin->sql('BEGIN; CREATE INDEX later ON shop (opaque(n)); ALTER FUNCTION opaque SET search_path = public; COMMIT');
+	my @steps = ('CREATE INDEX later ON shop (opaque(n))', 'ALTER FUNCTION opaque SET search_path = public');
+	$origin->sql(join('; ', 'BEGIN', $builds_strictly ? reverse(@steps) : @steps, 'COMMIT'));
 	$origin->refuses("$setup: taking the search path from its function", 'ALTER FUNCTION opaque RESET ALL', '42883', $HINT);
 	$origin->sql('INSERT INTO shop VALUES (2, 2)');
 	$cluster->all_show("SELECT count(*), ($INVALID) FROM shop", '2|0', "$setup: no index is lost");
@@ -112,7 +124,7 @@ sub index_cases
 	return;
 }
 $_->sql('CREATE TABLE shop (id int PRIMARY KEY, n int)') foreach $cluster->nodes;
-$other->sql('CREATE INDEX earlier ON shop (inlined(n))');
+$other->sql(inlined_index('shop'));
 $origin->refuses("a marking, if another server's copy has such an index", q{SELECT quorum.replicate('shop')}, '55000',
 	qr/An index of the table there fails.*helper/);
 $other->sql('DROP INDEX earlier');
@@ -120,12 +132,12 @@ $origin->sql(q{SELECT quorum.replicate('shop')});
 $other->refuses('an index on one server, before there is a row to try', 'CREATE INDEX ON shop (calling(n))', '42883',
 	qr/calls helper\(\) without a schema/);
 index_cases('marked tables');
-ok($origin->query('CREATE TABLE own AS SELECT 1 AS n; CREATE INDEX ON own (inlined(n)); DROP TABLE own')->{ok},
+ok($origin->query('CREATE TABLE own AS SELECT 1 AS n; ' . inlined_index('own') . '; DROP TABLE own')->{ok},
 	'a local table may have any index');
 
 $other->sql('SELECT quorum.leave_cluster()');
 $other->{outside} = 1;
-$other->sql('CREATE INDEX earlier ON shop (inlined(n))');
+$other->sql(inlined_index('shop'));
 like(PhysicalCopies::try_join($other, $origin, ', overwrite => true')->{stderr},
 	qr/55000: local table "public.shop" has an index that cannot be kept.*helper/s, 'nor can a server join with such an index');
 

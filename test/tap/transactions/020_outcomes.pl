@@ -33,7 +33,7 @@ sub token_of
 sub cancel
 {
 	my ($session, $name) = @_;
-	$session->wait_until_waiting;
+	$session->wait_until_taken;
 	$follower->sql('SELECT pg_cancel_backend(' . $session->backend_pid . ')');
 	is($session->outcome, '08007', "$name: the client is told that nobody knows") or diag($session->error);
 	return;

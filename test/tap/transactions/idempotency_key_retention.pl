@@ -69,6 +69,7 @@ sub attempt
 $cluster->cut_one_way($follower, [ $leader, $other ]);
 my $cancelled = attempt('overtaken', 4);
 my $waiting = attempt('overtaken as well', 5);
+$cancelled->wait_until_taken;
 $follower->sql('SELECT pg_cancel_backend(' . $cancelled->backend_pid . ')');
 is($cancelled->outcome, '08007', 'the client of an attempt that is under way is told that nobody knows');
 my ($hint) = $cancelled->error =~ /(quorum\.outcome\('overtaken', \d+\))/;

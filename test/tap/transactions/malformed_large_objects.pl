@@ -1,4 +1,4 @@
-# Tier: extra
+# Tier: extra; also pg18
 # A change of a large object that is malformed, or does not fit this node, is an error.
 use strict;
 use warnings;
@@ -14,7 +14,8 @@ my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build_module('apply_large_object', '-Wl,-Bsymbolic', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",
 	map { "$sources/$_.c" } qw(tables/rows/large_object_apply log/rows/large_object_changes log/entries/writeset
-		log/entries/certifier log/entries/table_uses base/util/compat base/util/compat_settings));
+		log/entries/certifier log/entries/prepared_verdicts log/entries/table_uses base/util/compat
+		base/util/compat_settings base/util/catalog_scan));
 my $client = WireClient->new($node);
 $client->value("CREATE FUNCTION apply_large_object(bytea) RETURNS void LANGUAGE c STRICT AS '$module';
 	CREATE ROLE nobody; CREATE ROLE author");

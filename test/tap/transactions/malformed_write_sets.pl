@@ -1,3 +1,4 @@
+# Tier: check; also pg18
 # Wrong bytes in a write set give an error, and never end the server that reads them.  FUZZ_SEED=n for the same bytes again, FUZZ_SECONDS=n for longer (`make fuzz`).
 use strict;
 use warnings;
@@ -18,7 +19,8 @@ $cluster->wait_for_newest_log_format;
 my $sources = "$FindBin::Bin/../../../src";
 my $module = PowerLoss::build_module('fuzz_writesets', "-I$sources",
 	"$sources/../test/programs/writeset_stubs.c",
-	map { "$sources/$_.c" } qw(log/entries/writeset log/entries/certifier log/entries/table_uses log/rows/writeset_row
+	map { "$sources/$_.c" } qw(log/entries/writeset log/entries/certifier log/entries/table_uses
+		log/entries/prepared_verdicts log/rows/writeset_row
 		log/rows/object_names log/rows/name_reader log/rows/type_parts log/rows/domain_checks log/rows/value_risk
 		log/rows/catalog_values log/rows/compressed_value log/rows/lz4_block log/rows/stored_jsonb log/rows/geography base/util/c_functions
 		schema/common/ddl_record schema/definitions/definition_record base/catalog/table_checksum base/util/attempt

@@ -118,6 +118,7 @@ my $skewed = WaitingSession->new($leader);
 $skewed->run("$begin; SELECT 1");
 my $fee = $leader->sql('SELECT sum(n) FROM fee');
 while_committing($pivot, sub {
+	$pivot->wait_until_taken;
 	$leader->sql('SELECT pg_cancel_backend(' . $pivot->backend_pid . ')');
 	is($pivot->outcome, '08007', 'a canceled COMMIT has an unknown outcome');
 });
