@@ -47,7 +47,7 @@ sub to
 	return $port;
 }
 
-# Returns the cluster_name in the title of the process at the other end, or an empty string.
+# Returns the cluster_name in the title of the process at the other end, or etcd's --name, or an empty string.
 sub caller_of
 {
 	my ($socket) = @_;
@@ -55,7 +55,7 @@ sub caller_of
 	my $to = $socket->sockport;
 	my ($pid) = `ss -Htnp sport = :$from and dport = :$to` =~ /\bpid=(\d+)/ or return '';
 	open(my $title, '<', "/proc/$pid/cmdline") or return '';
-	return (<$title> // '') =~ /^postgres: (\w+):/ ? $1 : '';
+	return (<$title> // '') =~ /(?|^postgres: (\w+):|\0--name\0(\w+))/ ? $1 : '';
 }
 
 # Each way has what came from one socket, with the time at which the other is to get it; undef stands for the end.

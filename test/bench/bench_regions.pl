@@ -6,20 +6,22 @@
 #	trips		the round trips of each kind of statement: its time with 100 ms on every link, less that without
 #	regions		with round trips of 30, 80 and 150 ms: the reads that wait, beside one write a second, and the
 #				pause of writes when a holder is lost
+#	etcd		with the same round trips: a lone client's reads and writes in each region, beside those of etcd
 #	loopback	a follower's linearizable against its local reads, and the rate of writes
 #
-# BENCH_SYSTEMS="quorum quorum-1.4" adds a release to the last part.  BENCH_REPEAT (5) and BENCH_SECONDS (2) set its
-# rounds, and BENCH_READ_SECONDS (30) the length of the second part.
+# BENCH_SYSTEMS="quorum quorum-1.5" adds a release to the last two parts.  BENCH_REPEAT (5) and BENCH_SECONDS (2) set
+# their rounds, and BENCH_READ_SECONDS (30) the length of the second part.
 use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
+use Etcd;
 use List::Util qw(max min sum);
 
 use_folder(shift or die "usage: bench_regions.pl <folder for data>\n");
 my $TRIP_MS = 100;
-my %REGIONS = ('n1 n2' => 30, 'n1 n3' => 80, 'n2 n3' => 150);
+my %REGIONS = ('1 2' => 30, '1 3' => 80, '2 3' => 150);
 my $READ = 'SELECT price FROM plan WHERE id = 1;';
 my $WRITE = 'UPDATE plan SET price = price + 1 WHERE id = 1;';
 
@@ -33,16 +35,29 @@ my @STATEMENTS = (
 	[ 'ADD COLUMN', 'ALTER TABLE plan ADD c# int;' ]);
 my $unused = 1000;
 
-my %parts = (trips => \&trips, regions => \&regions, loopback => \&loopback);
-$parts{$_}->() foreach selection('BENCH_PARTS', qw(trips regions loopback));
+my %parts = (trips => \&trips, regions => \&regions, etcd => \&beside_etcd, loopback => \&loopback);
+$parts{$_}->() foreach selection('BENCH_PARTS', qw(trips regions etcd loopback));
 exit 0;
 
-# The first member leads.  A release keeps its default lease, as its quorumctl does.
+# Each way, between two servers whose names have the number of their region.
+sub delay_between
+{
+	my (@names) = @_;
+	return ($REGIONS{ join(' ', sort map { /(\d)/ } @names) } // 0) / 2;
+}
+
+sub selected_clusters
+{
+	my @systems = selected_systems('quorum');
+	die "bench: BENCH_SYSTEMS can only have quorum and its releases here\n" if grep { setup_of($_) ne 'quorum' } @systems;
+	return @systems;
+}
+
+# The first member leads.  The lease is the one that quorum.init() sets.
 sub form
 {
 	my ($system, $delay) = @_;
-	local $ENV{BENCH_SETTINGS} = join(' ', 'quorum.election_timeout=2s',
-		release_of($system) ? () : 'quorum.read_lease=500ms', $ENV{BENCH_SETTINGS} // ());
+	local $ENV{BENCH_SETTINGS} = join(' ', 'quorum.election_timeout=2s quorum.read_lease=500ms', $ENV{BENCH_SETTINGS} // ());
 	delay_links($delay);
 	make_system($system);
 	sql($head{$system}, q{
@@ -67,8 +82,8 @@ sub finish
 
 sub await_leases
 {
-	my ($count) = @_;
-	wait_until('the leases', sub { sql('n1', 'SELECT count(*) FROM quorum.nodes WHERE holds_lease') == $count });
+	my ($count, $system) = @_;
+	wait_until('the leases', sub { sql($head{ $system // 'quorum' }, 'SELECT count(*) FROM quorum.nodes WHERE holds_lease') == $count });
 	return;
 }
 
@@ -118,7 +133,7 @@ sub regions
 {
 	my $seconds = $ENV{BENCH_READ_SECONDS} || 30;
 	my @names = qw(n1 n2 n3);
-	form('quorum', sub { ($REGIONS{ join(' ', sort @_) } // 0) / 2 });
+	form('quorum', \&delay_between);
 	await_leases(3);
 	sql($_, 'SELECT quorum.reset_stats()') foreach @names;
 
@@ -147,6 +162,46 @@ sub regions
 	return;
 }
 
+# The mean milliseconds of one client's reads or writes on a member.
+sub latency
+{
+	my ($system, $region, $mode, $endpoints) = @_;
+	my $seconds = $ENV{BENCH_SECONDS} || 2;
+	return (Etcd::measure($mode, 1, $seconds, $endpoints->[$region]))[1] if $system eq 'etcd';
+	wait_caught_up($system);
+	await_leases(3, $system);
+
+	# Writes without a pause would let the farthest lease lapse, and so hide what the reads cost.
+	return sum(timed($members{$system}[$region], 0.3, ($WRITE) x 5)) / 5 if $mode eq 'set';
+	write_script($READ);
+	return parse_pgbench(run_or_die(pgbench_command($members{$system}[$region], 1, "-T $seconds")))->{latency_ms};
+}
+
+sub beside_etcd
+{
+	my @clusters = selected_clusters();
+	my @systems = (@clusters, 'etcd');
+	my @cases = ((map { [ 'read', $_, 'get' ] } 0 .. 2), (map { [ 'write', $_, 'set' ] } 0 .. 2));
+	my %ms;
+	form($_, \&delay_between) foreach @clusters;
+	my @endpoints = Etcd::start(\&delay_between);
+	foreach my $case ((@cases) x ($ENV{BENCH_REPEAT} || 5))
+	{
+		push @{ $ms{$case}{$_} }, latency($_, @$case[ 1, 2 ], \@endpoints) foreach @systems;
+	}
+	die "bench: an election of etcd has spoiled these figures\n" unless Etcd::is_leader($endpoints[0]);
+	Etcd::stop();
+	finish($_) foreach @clusters;
+	print "\n### Three regions, beside etcd\n\n";
+	print_row('ms', (map { join(' ', 'pg_quorum', release_of($_) || ()) } @clusters), 'etcd ' . Etcd::version());
+	print '|---|', '--:|' x @systems, "\n";
+	foreach my $case (@cases)
+	{
+		print_row("$case->[0] on n" . ($case->[1] + 1), map { sprintf('%.2f', median(@$_)) } @{ $ms{$case} }{@systems});
+	}
+	return;
+}
+
 sub start_program
 {
 	my ($command) = @_;
@@ -164,16 +219,15 @@ sub rate
 
 sub loopback
 {
-	my @systems = selected_systems('quorum');
+	my @systems = selected_clusters();
 	my %rates;
-	die "bench: BENCH_SYSTEMS can only have quorum and its releases here\n" if grep { setup_of($_) ne 'quorum' } @systems;
 	form($_, 0) foreach @systems;
 	foreach my $round (1 .. $ENV{BENCH_REPEAT} || 5)
 	{
 		foreach my $system ($round % 2 ? @systems : reverse @systems)
 		{
 			my ($leader, $follower) = @{ $members{$system} };
-			await_leases(3) unless release_of($system);
+			await_leases(3, $system);
 			push @{ $rates{$system}{$_} }, rate($follower, $_, $READ)
 			  foreach $round % 2 ? qw(local linearizable) : qw(linearizable local);
 			push @{ $rates{$system}{writes} }, rate($leader, 'linearizable', $WRITE);

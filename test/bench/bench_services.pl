@@ -15,14 +15,12 @@ use warnings;
 use FindBin;
 use lib $FindBin::Bin;
 use BenchServers;
+use Etcd;
 
 use_folder(shift or die "usage: bench_services.pl <folder for data>\n");
 my $seconds = $ENV{BENCH_SECONDS} || 6;
 my $repeat = $ENV{BENCH_REPEAT} || 3;
 my @clients = split ' ', $ENV{BENCH_CLIENTS} || '1 32';
-my $etcd = $ENV{ETCD} or die "bench: ETCD is not set\n";
-my $etcd_client = $ENV{ETCD_CLIENT} or die "bench: ETCD_CLIENT is not set\n";
-my @etcd_pids;
 
 my %script = (
 	set => "SELECT quorum.set('bench/' || :client_id, 'true');\n",
@@ -30,38 +28,15 @@ my %script = (
 	lock => "SELECT quorum.try_lock('bench/' || :client_id) AS token \\gset\nSELECT quorum.unlock('bench/' || :client_id, :token);\n",
 	queue => "SELECT quorum.send('bench', '1');\nSELECT quorum.done('bench', id, token) FROM quorum.receive('bench');\n");
 
-print "bench_services: $seconds s a run, median of $repeat; ", `nproc` =~ /(\d+)/, ' cores; ', (`$etcd --version` =~ /(etcd Version: \S+)/i), "\n\n";
+print "bench_services: $seconds s a run, median of $repeat; ", `nproc` =~ /(\d+)/, ' cores; etcd ', Etcd::version(), "\n\n";
 make_system('quorum');
 sql($head{quorum}, "SELECT quorum.set('bench/0', 'true')");
 wait_caught_up('quorum');
-my @endpoints = start_etcd();
+my @endpoints = Etcd::start();
 printf "%-6s %7s %12s %9s %12s %9s %7s\n", 'what', 'clients', 'pg_quorum/s', 'ms', 'etcd/s', 'ms', 'ratio';
 foreach my $what (qw(set get lock queue))
 {
 	compare($what, $_) foreach @clients;
-}
-
-sub start_etcd
-{
-	my @nodes = map { my ($peer, $client) = map { `$FindBin::Bin/../../tools/free-port` =~ /(\d+)/ } 1 .. 2; { name => "e$_", peer => $peer, client => $client } } 1 .. 3;
-	my $cluster = join(',', map { "$_->{name}=http://127.0.0.1:$_->{peer}" } @nodes);
-	foreach my $node (@nodes)
-	{
-		my $pid = fork() // die "fork: $!";
-		if ($pid == 0)
-		{
-			open(STDOUT, '>', "$folder/$node->{name}.log");
-			open(STDERR, '>&', \*STDOUT);
-			exec($etcd, '--name', $node->{name}, '--data-dir', "$folder/$node->{name}", '--logger', 'zap',
-				'--listen-peer-urls', "http://127.0.0.1:$node->{peer}", '--initial-advertise-peer-urls', "http://127.0.0.1:$node->{peer}",
-				'--listen-client-urls', "http://127.0.0.1:$node->{client}", '--advertise-client-urls', "http://127.0.0.1:$node->{client}",
-				'--initial-cluster', $cluster, '--initial-cluster-state', 'new') or POSIX::_exit(1);
-		}
-		push @etcd_pids, $pid;
-	}
-	my @found = map { "127.0.0.1:$_->{client}" } @nodes;
-	wait_until('etcd', sub { `$etcd_client set 1 1 $found[0] 2>/dev/null` =~ /^\d+ / });
-	return @found;
 }
 
 sub run_quorum
@@ -79,7 +54,7 @@ sub run_quorum
 sub run_etcd
 {
 	my ($what, $count) = @_;
-	my ($operations, $ms) = run_or_die("$etcd_client $what $count $seconds @endpoints") =~ /^(\d+) ([\d.]+)$/m;
+	my ($operations, $ms) = Etcd::measure($what, $count, $seconds, @endpoints);
 	return ($operations / $seconds, $ms);
 }
 
@@ -101,12 +76,4 @@ sub compare
 	printf "%-6s %7d %12.0f %9.2f %12.0f %9.2f %7.2f\n", $what, $count, median(map { $_->[0] } @quorum), median(map { $_->[1] } @quorum),
 	  median(map { $_->[0] } @etcd), median(map { $_->[1] } @etcd), median(@ratios);
 	return;
-}
-
-END
-{
-	my $status = $?;
-	kill('KILL', @etcd_pids) if @etcd_pids;
-	waitpid($_, 0) foreach @etcd_pids;
-	$? = $status;
 }

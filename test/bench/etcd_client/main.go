@@ -1,4 +1,4 @@
-// etcd_client does one thing again and again through etcd's own client, for bench_services.pl:
+// etcd_client does one thing again and again through etcd's own client, for Etcd.pm:
 //
 //	etcd_client MODE CLIENTS SECONDS ENDPOINT...
 //
@@ -86,6 +86,7 @@ func main() {
 	seconds, _ := strconv.Atoi(os.Args[3])
 	begin := make(chan time.Time, clients)
 	counts := make([]int, clients)
+	ends := make([]time.Time, clients)
 	var group sync.WaitGroup
 	for i := 0; i < clients; i++ {
 		group.Add(1)
@@ -95,18 +96,20 @@ func main() {
 			if err != nil {
 				log.Fatal(err)
 			}
-			counts[i] = count
+			counts[i], ends[i] = count, time.Now()
 		}(i)
 	}
 	time.Sleep(time.Second) // until all are connected
-	end := time.Now().Add(time.Duration(seconds) * time.Second)
+	start := time.Now()
+	end := start.Add(time.Duration(seconds) * time.Second)
 	for i := 0; i < clients; i++ {
 		begin <- end
 	}
 	group.Wait()
-	total := 0
-	for _, count := range counts {
+	total, spent := 0, 0.0
+	for i, count := range counts {
 		total += count
+		spent += ends[i].Sub(start).Seconds()
 	}
-	fmt.Printf("%d %.3f\n", total, float64(clients*seconds)*1000/float64(total))
+	fmt.Printf("%d %.3f\n", total, spent*1000/float64(total))
 }
