@@ -142,7 +142,11 @@ sub read_result
 			$is_asked = 1;
 		}
 	}
-	if (!$is_answered && !$result{timed_out})
+	if ($result{timed_out})
+	{
+		$result{stderr} .= "no answer within $params{timeout} s";
+	}
+	elsif (!$is_answered)
 	{
 		$result{stderr} .= $client ? 'server closed the connection unexpectedly' : 'could not connect to server: ' . $node->host;
 		$result{sqlstate} ||= '08006';

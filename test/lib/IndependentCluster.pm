@@ -154,7 +154,7 @@ sub look
 {
 	my ($self, $machine, $sql) = @_;
 	my $result = $self->query($machine, $sql, repeated => 1);
-	return $result->{ok} ? $result->{rows} : $result->{stderr} || 'no answer';
+	return $result->{ok} ? $result->{rows} : $result->{stderr};
 }
 
 # Repeats the transaction after a conflict or during an election, as an application would.

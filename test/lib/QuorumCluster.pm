@@ -418,6 +418,7 @@ sub connstr
 
 # $node->query($sql, timeout => seconds): { ok, rows, stderr, sqlstate, seconds, timed_out }; never dies for an error of SQL.
 # sqlstate is that of the first error, '' if there was none; a connection that fails or breaks gives '08006'.
+# So does a timeout, which also shows in stderr, so that no test can take it for a statement without messages.
 #
 # Several statements go to psql (a single one: see DirectQuery.pm) in a file: fed through a pipe they would break IPC::Run when psql ends because it can't connect.
 #
@@ -437,10 +438,11 @@ sub query_once
 {
 	my ($self, $sql, %params) = @_;
 	$params{dbname} //= $self->{home} if WholeServer::manages_cluster($sql);
+	$params{timeout} ||= 30;
 	if (!$self->{asks_as_walsender} && DirectQuery::can_run($sql))
 	{
 		my $asked = quiet_time();
-		my $result = DirectQuery::run($self, $sql, dbname => $params{dbname} || $self->{database} || 'postgres', timeout => $params{timeout} || 30,
+		my $result = DirectQuery::run($self, $sql, dbname => $params{dbname} || $self->{database} || 'postgres', timeout => $params{timeout},
 			repeated => $params{repeated});
 		$result->{seconds} = quiet_time() - $asked;
 		return $result;
@@ -451,7 +453,7 @@ sub query_once
 	close($handle);
 
 	my ($stdout, $stderr, $timed_out, $status) = ('', '', 0, undef);
-	my $timer = IPC::Run::timeout($params{timeout} || 30, exception => 'query timed out');
+	my $timer = IPC::Run::timeout($params{timeout}, exception => 'query timed out');
 	my $started = quiet_time();
 	eval {
 		IPC::Run::run(
@@ -462,6 +464,7 @@ sub query_once
 	};
 	die $@ if $@ && $@ !~ /^query timed out/;
 	$timed_out = 1 if $@;
+	$stderr .= "no answer within $params{timeout} s" if $timed_out;
 	unlink($file);
 	chomp($stdout, $stderr);
 
@@ -482,7 +485,7 @@ sub sql
 {
 	my ($self, $sql, %params) = @_;
 	my $result = $self->query($sql, %params);
-	die $self->name . ": $sql\nfailed: " . ($result->{timed_out} ? 'timed out' : $result->{stderr}) . "\n" unless $result->{ok};
+	die $self->name . ": $sql\nfailed: $result->{stderr}\n" unless $result->{ok};
 	return $result->{rows};
 }
 

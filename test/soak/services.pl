@@ -38,7 +38,7 @@ my $end = time() + ($ENV{SOAK_SECONDS} || 3600);
 				{
 					my $result = $node->query(q{SELECT quorum.unlock('election', quorum.lock('election', '2 s', wait => '2 s'))}, timeout => $patience);
 					return 1 if $result->{ok} && $result->{rows} eq 't';
-					push @answers, sprintf('%s after %.1f s: %s', $node->name, $result->{seconds}, $result->{stderr} || ($result->{timed_out} ? 'no answer' : $result->{rows}));
+					push @answers, sprintf('%s after %.1f s: %s', $node->name, $result->{seconds}, $result->{stderr} || $result->{rows});
 				}
 				return 0;
 			},

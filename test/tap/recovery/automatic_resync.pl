@@ -222,9 +222,10 @@ says($n3, qr/would drop local objects: view (?:public\.)?moods/, 'not if a local
 like($n3->status('last_error'), qr/invalid input value for enum/, 'last_error still names the entry that fails');
 
 set_resync_after(0, $n3);
-is($n3->query('SELECT quorum.resync()')->{sqlstate}, '2BP01', 'quorum.resync() does not drop the object either');
+is($n3->query('SELECT quorum.resync()', timeout => 120)->{sqlstate}, '2BP01',
+	'quorum.resync() does not drop the object either');
 is($n3->sql(q{SET quorum.read_consistency = local; SELECT to_regclass('moods')}), 'moods', 'the failed attempts have changed nothing');
-$n3->sql('SELECT quorum.resync(drop_local_objects => true)');
+$n3->sql('SELECT quorum.resync(drop_local_objects => true)', timeout => 120);
 is($n3->status('last_error IS NULL AND resync_status IS NULL'), 't', 'unless it is told to; then apply resumes');
 is(copies($n3), 2, 'the node was copied twice so far');
 

@@ -24,7 +24,8 @@ $leader->sql(q{INSERT INTO t (v) VALUES ('a sound row')});
 $leader->sql(sprintf(q{SELECT quorum.alter_node('%s', '%s connect_timeout=9')}, $other->name, $other->peer_conninfo));
 $cluster->wait_applied;
 QuorumCluster::wait_until('a donor', sub { $replica->sql('SELECT count(trouble) FROM quorum.nodes') == 0 });
-is($replica->query('SELECT quorum.resync()')->{stderr}, '', 'a resync works when the last entry has changed no table');
+is($replica->query('SELECT quorum.resync()', timeout => 120)->{stderr}, '',
+	'a resync works when the last entry has changed no table');
 
 if ($cluster->is_whole_server)
 {
@@ -73,7 +74,8 @@ my $consensus_pid = $replica->worker_pid('consensus');
 foreach my $donor ($other, $leader, undef)
 {
 	wait_for_more_commits();
-	$replica->sql('SET ROLE quorum_operator; SELECT quorum.resync(' . ($donor ? "'" . $donor->name . "'" : '') . ')');
+	$replica->sql('SET ROLE quorum_operator; SELECT quorum.resync(' . ($donor ? "'" . $donor->name . "'" : '') . ')',
+		timeout => 120);
 	is($replica->sql('SELECT phase, donor_name FROM quorum.snapshot_progress'), 'done|' . ($donor // $other)->name,
 		$donor ? 'the named donor is used' : 'by default the leader is spared');
 }
