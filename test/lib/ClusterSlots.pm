@@ -37,7 +37,7 @@ CONF
 # As IS_TESTED_VERSION in src/cdc/decoding/diversion.c.
 sub are_supported
 {
-	return QuorumCluster::server_version() <= 18 || `pg_config --configure` =~ /--enable-cassert/;
+	return QuorumCluster::server_version() <= 18 || QuorumCluster::has_assertions();
 }
 
 sub skip_all_if_unsupported

@@ -438,7 +438,7 @@ sub query_once
 {
 	my ($self, $sql, %params) = @_;
 	$params{dbname} //= $self->{home} if WholeServer::manages_cluster($sql);
-	$params{timeout} ||= 30;
+	$params{timeout} = QuorumCluster::time_limit($params{timeout} || 30);
 	if (!$self->{asks_as_walsender} && DirectQuery::can_run($sql))
 	{
 		my $asked = quiet_time();
@@ -964,7 +964,7 @@ sub write_until_ok
 sub wait_until
 {
 	my ($what, $condition, $timeout_seconds, $explain) = @_;
-	my $deadline = time() + ($timeout_seconds || 60);
+	my $deadline = time() + time_limit($timeout_seconds || 60);
 	my $pause_us = 20_000;
 	local $DirectQuery::open_sessions = $DirectQuery::open_sessions || {};    # for `status`
 	until ($condition->())
@@ -995,6 +995,21 @@ sub server_version
 {
 	my ($version) = `postgres --version` =~ / (\d+)/ or die 'postgres does not tell its version';
 	return $version;
+}
+
+my $has_assertions;
+
+sub has_assertions
+{
+	local $? = 0;    # the checks at a test's end must keep its exit status
+	return $has_assertions //= `pg_config --configure` =~ /--enable-cassert/ ? 1 : 0;
+}
+
+# A limit of a minute or more only ends a hang.  With assertions, copying a database takes several times as long.
+sub time_limit
+{
+	my ($seconds) = @_;
+	return $seconds >= 60 && has_assertions() ? 3 * $seconds : $seconds;
 }
 
 sub skip_all_before

@@ -65,7 +65,7 @@ sub start_resync
 	my ($errors, $arguments) = @_;
 	wait_for_donors();
 	return IPC::Run::start([ 'psql', '-XAtq', '-d', $replica->connstr('postgres'), '-c', 'SELECT quorum.resync(' . ($arguments // '') . ')' ],
-		'<', '/dev/null', '>', '/dev/null', '2>', $errors, IPC::Run::timeout(180));
+		'<', '/dev/null', '>', '/dev/null', '2>', $errors, IPC::Run::timeout(QuorumCluster::time_limit(180)));
 }
 
 sub assert_equal
