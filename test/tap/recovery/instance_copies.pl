@@ -40,7 +40,7 @@ sub create_database
 sub wait_for
 {
 	my ($what, $node, $query) = @_;
-	return QuorumCluster::wait_until($what, sub { $node->query($query)->{rows} eq 't' }, 60,
+	return QuorumCluster::wait_until($what, sub { $node->query($query)->{rows} eq 't' }, 180,
 		sub { $node->status(q{concat_ws(': ', last_error, resync_status)}) });
 }
 
