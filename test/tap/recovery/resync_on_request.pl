@@ -35,7 +35,7 @@ if ($cluster->is_whole_server)
 }
 
 is($leader->query('SELECT quorum.resync()')->{sqlstate}, '55000', 'the leader is not resynchronized');
-is($replica->query('SET ROLE quorum_link; SELECT quorum.resync()')->{sqlstate}, '42501', 'it takes quorum_admin');
+is($replica->query('SET ROLE quorum_peer; SELECT quorum.resync()')->{sqlstate}, '42501', 'it takes quorum_admin');
 is($replica->query("SELECT quorum.resync('$_')")->{sqlstate}, '22023', "$_ is no donor") foreach 'nobody', $replica->name;
 
 $other->stop;
