@@ -762,8 +762,11 @@ sub wait_for_index_builder
 	my ($self, $node) = @_;
 	$self->wait_applied;
 	my $notes = $node->data_dir . '/pg_quorum/pgsql_tmp_journal/indexes';
-	wait_until('the index builder', sub {
-		!(() = glob("$notes/[rlvm].*")) && $node->sql(q{SELECT count(*) FROM pg_class WHERE relname ~ '_cc(new|old)'}) == 0 });
+
+	# The note of an unbuilt index says nothing here: it stays until the next pass if the index was locked.
+	my $unfinished = q{SELECT count(*) FROM pg_index JOIN pg_class c ON c.oid = indexrelid
+		WHERE relname ~ '_cc(new|old)' OR (NOT indisvalid AND NOT indisready AND indislive AND indcheckxmin)};
+	wait_until('the index builder', sub { !(() = glob("$notes/[rlv].*")) && $node->sql($unfinished) == 0 });
 	return;
 }
 

@@ -71,6 +71,7 @@ QuorumCluster::wait_until('the client to wait', sub { $blocked_by->($builder) })
 $gate->finish;
 $mender->outcome(60);
 $mender->finish;
+QuorumCluster::wait_until('the builder to end', sub { $follower->sql("SELECT count(*) FROM pg_stat_activity WHERE pid = $builder") == 0 });
 $cluster->wait_for_index_builder($follower);
 is($follower->sql(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'contested'::regclass}), 't',
 	'an index that a client has built stays valid after the failure of the builder');
