@@ -472,6 +472,12 @@ chunks_await(WriteSetHeader *last)
 	name_chunks(last);
 }
 
+bool
+chunks_began_early(void)
+{
+	return sender.early_bytes > 0;
+}
+
 /* This includes waits and idle time, which only make it wait for the replicas when it need not. */
 bool
 chunks_are_long_work(void)

@@ -21,6 +21,9 @@ extern void chunks_send_early(uint64 settled_bytes);
 /* Call before each statement.  Cancels early chunks that hold back too much of the log. */
 extern void chunks_cancel_if_too_old(void);
 
+/* After chunks_send(): did the first of the chunks leave before COMMIT? */
+extern bool chunks_began_early(void);
+
 /* Has the transaction taken so long here that it should not delay the log on a replica? */
 extern bool chunks_are_long_work(void);
 

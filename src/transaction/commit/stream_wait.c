@@ -89,11 +89,18 @@ stage_of(const StreamWait *wait, const NodeReport *report, uint64 *mark)
 	*mark = report->applied_index;
 	for (int i = 0; i < report->stream_count; i++)
 	{
+		Stage		stage;
+
 		if (report->streams[i].group != wait->chunks->piece_group)
 			continue;
-		if (report->streams[i].state != STREAM_QUEUED)
+		stage = stage_of_stream(wait, &report->streams[i]);
+
+		/* Until a node has seen COMMIT begin, its worker may drop all its work, or may have done so already. */
+		if (stage == STAGE_DONE && chunks_began_early() && report->applied_index < last_index)
+			return STAGE_BEHIND;
+		if (stage != STAGE_QUEUED)
 			*mark = report->streams[i].chunks;
-		return stage_of_stream(wait, &report->streams[i]);
+		return stage;
 	}
 
 	if (report->applied_index < last_index)

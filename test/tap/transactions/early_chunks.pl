@@ -21,10 +21,12 @@ $leader->sql('CREATE TABLE item (id serial PRIMARY KEY, v text)');
 # Each row has 1 kB.
 sub load { my ($rows) = @_; return "INSERT INTO item (v) SELECT repeat('x', 1000) FROM generate_series(1, $rows)"; }
 
+my $workers = q{FROM pg_stat_activity WHERE backend_type = 'quorum ahead' AND backend_xid IS NOT NULL};
+
 sub workers_become
 {
 	my ($count) = @_;
-	my $query = q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'quorum ahead' AND backend_xid IS NOT NULL};
+	my $query = "SELECT count(*) $workers";
 	QuorumCluster::wait_until("$count streaming workers", sub { !grep { $_->sql($query) != $count } @followers }, 120);
 	return;
 }
@@ -77,6 +79,22 @@ workers_become(0);
 commit_gives(6001, 'which still commits');
 worker_finishes();
 
+# When COMMIT begins, the primary is told that both workers are nearly done.  They exit before they learn of it.
+begin_load(6000);
+$cluster->wait_applied;
+my @workers = map { $_->sql("SELECT pid $workers") } @followers;
+my $before = newest_chunk();
+$followers[0]->without_apply(sub {
+	$followers[1]->without_apply(sub {
+		$writer->send('COMMIT');
+		QuorumCluster::wait_until('the last chunks', sub { newest_chunk() > $before });
+		kill('INT', @workers);
+		QuorumCluster::wait_until('the workers to exit', sub { !kill(0, @workers) });
+	});
+});
+is($writer->outcome, '00000', 'a transaction commits although its workers exit as COMMIT begins');
+worker_finishes();
+
 begin_load(6000);
 $followers[0]->restart;
 $writer->run(load(3000) . '; ' . load(1));
@@ -98,7 +116,7 @@ foreach my $node (@followers)
 }
 workers_become(0);
 %offsets = map { $_->name => -s $_->logfile } @followers;
-$writer->send('SELECT pg_sleep(1); COMMIT');    # after quorum.max_apply_lag, COMMIT waits for a replica
+$writer->send('COMMIT');
 workers_become(1);
 $leader->sql(load(6000), timeout => 120);
 $cluster->all_show('SELECT count(*) FROM item', 15002, 'another large transaction commits');
@@ -137,7 +155,7 @@ commit_gives(6001, 'and the transaction goes on from its savepoint');
 
 $leader->sql(q{CREATE TABLE keyless AS SELECT g AS n, repeat('z', 1000) AS v FROM generate_series(1, 4000) AS g});
 begin_load();
-my $before = newest_chunk();
+$before = newest_chunk();
 $writer->run('DELETE FROM keyless WHERE n > 1000; ' . load(1));
 is(newest_chunk(), $before, 'deletions from a table without a key wait for COMMIT');
 $leader->sql(q{INSERT INTO keyless VALUES (0, 'new')});
@@ -184,7 +202,7 @@ $writer->run('CREATE TABLE item (id serial PRIMARY KEY, v text)');
 begin_load(6000);
 $_->sql('VACUUM FULL item', dbname => 'a') foreach @followers;
 follower_logs(qr/abandoned: another process waits/, 'in a tagged database too, a worker gives way');
-$writer->run('SELECT pg_sleep(1); COMMIT');    # after quorum.max_apply_lag, COMMIT waits for a replica
+$writer->run('COMMIT');
 $cluster->all_show_in('a', 'SELECT count(*) FROM item', 6001, 'and the transaction commits');
 worker_finishes();
 $writer->finish;
